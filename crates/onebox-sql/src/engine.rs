@@ -2,7 +2,6 @@
 
 mod declared;
 mod event_table;
-mod exactness;
 mod key_range;
 mod output;
 mod reads;
@@ -23,10 +22,13 @@ use self::output::Output;
 use self::reads::{Reads, Rejection, Rejections};
 use self::row_table::{RowTable, TableSchema};
 use self::scan::unreadable;
+use crate::compile::{Environment, Program, compile};
+use crate::errors::invalid;
 use crate::limits::SQL_TEXT_BYTES_MAX;
-use crate::sqlite::{Connection, invalid, memory};
-use crate::table::{Definition, Execution, Table};
-use crate::{Query, is_blank, rewrite, split_statement};
+use crate::sqlite::{Connection, memory};
+use crate::table::{Definition, Execution, Table, TypedColumn};
+use crate::types::Type;
+use crate::{Query, is_blank, split_statement};
 
 /// Runs queries over the tables of one schema. Threads can share it.
 pub struct Engine {
@@ -63,7 +65,15 @@ impl Engine {
     /// The query is invalid, exceeds a limit, is interrupted, or cannot read its rows.
     pub fn run(&self, query: &Query<'_>) -> Outcome<Vec<u8>> {
         check_text(query.text)?;
-        let text = exactness::with_exact_literals(query.text);
+        let Tables { rows, events } = self.tables();
+        let tables = &Vec::from_iter(rows.iter().map(|it| &it.definition).chain(events));
+        let check_interrupt = query.check_interrupt;
+        let environment =
+            Environment { tables, parameters: None, absent: &[], is_paged: false, check_interrupt };
+        let program = compile(query.text, &environment)?;
+        if let Some(mistake) = program.facts.mistake {
+            return Err(invalid(mistake));
+        }
         let _limit = memory::Limit::set(query.memory_bytes_max);
         let is_complete = |table: &TableInfo, index| {
             added_index::is_complete(table, index, query.rows, query.tenant).map_err(unreadable)
@@ -82,13 +92,12 @@ impl Engine {
             is_complete: &is_complete,
             rows: Cell::new(0),
             rejections: RefCell::new(rejections),
-            hides_comparisons: rewrite::hides_comparisons(query.text),
             has_count: false,
         };
-        reads.until_accepted(|| self.execute(&text, &reads))
+        reads.until_accepted(|| self.execute(&program, &reads))
     }
 
-    fn execute(&self, text: &str, reads: &Reads<'_>) -> Outcome<Vec<u8>> {
+    fn execute(&self, program: &Program, reads: &Reads<'_>) -> Outcome<Vec<u8>> {
         let rows =
             Vec::from_iter(self.tables().rows.iter().map(|schema| RowTable { schema, reads }));
         let events = Vec::from_iter(
@@ -97,23 +106,18 @@ impl Engine {
         let mut tables = Vec::from_iter(rows.iter().map(|table| table as &dyn Table));
         tables.extend(events.iter().map(|table| table as &dyn Table));
         let execution = Execution::new(&tables, None, reads.query.check_interrupt);
-        let mut output = Output::new(reads.query.rows_max);
-        let columns = Connection::default().enter(&execution, |session| {
-            let mut statement = session.prepare(text)?;
-            if session.parameter_count(statement) > 0 {
-                return Err(invalid("the query has a parameter; write its value into the text"));
-            }
-            let names = Vec::from_iter(session.columns(statement).into_iter().map(|it| it.name));
-            let definitions = Vec::from_iter(tables.iter().map(|it| it.definition()));
-            let Query { text, check_interrupt, .. } = reads.query;
-            if let Some(text) = rewrite::by_value(text, &definitions, &[], check_interrupt)? {
-                statement = session.prepare(&exactness::with_exact_literals(&text))?;
-            }
-            session.read(statement, &mut |row| output.add(row)).map(|()| names)
-        });
-        // A large integer also explains errors, such as that of a JSON function about a blob.
-        exactness::check(text, &tables, &execution.take_large_sources())?;
-        Ok(output.finish(&columns?, reads.rows.get()))
+        Connection::default().enter(&execution, |session| {
+            let statement = session.prepare(&program.sql)?;
+            let untyped =
+                |name| TypedColumn { name, kind: Type::Any, personal: Default::default() };
+            let columns = match program.is_explanation {
+                true => session.column_names(statement).into_iter().map(untyped).collect(),
+                false => program.columns.clone(),
+            };
+            let mut output = Output::new(columns, reads.query.rows_max);
+            session.read(statement, &program.operations, &mut |row| output.add(row))?;
+            Ok(output.finish(reads.rows.get()))
+        })
     }
 
     fn tables(&self) -> &Tables {
@@ -144,8 +148,9 @@ fn check_text(text: &str) -> Outcome<()> {
 }
 
 fn describe(table: &Definition, indexes: &[Vec<usize>]) -> Value {
-    let names = |of: &Vec<usize>| Value::from_iter(of.iter().map(|at| &*table.columns[*at].0));
-    let columns = table.columns.iter().map(|(name, kind)| json!({ "name": name, "type": kind }));
+    let names = |of: &Vec<usize>| Value::from_iter(of.iter().map(|at| &*table.columns[*at].name));
+    let columns =
+        table.columns.iter().map(|it| json!({ "name": it.name, "type": it.kind.to_string() }));
     json!({
         "name": table.name,
         "columns": Value::from_iter(columns),

@@ -19,13 +19,19 @@ pub const SQL_TEXT_BYTES_MAX: usize = 128 << 10;
 /// A pattern of `LIKE` or `GLOB`.
 pub const SQL_PATTERN_BYTES_MAX: usize = 1 << 10;
 /// The depth of parentheses and expressions in a SQL query.
-pub const SQL_NESTING_MAX: usize = 1_000;
-/// The texts and types that a node copies to determine the types in a SQL query.
+pub const SQL_NESTING_MAX: usize = 200;
+/// The conditions in one chain of `AND` or of `OR`.
+pub const SQL_CHAIN_MAX: usize = 900;
+/// The digits of a decimal in a SQL query.
+pub const SQL_DECIMAL_DIGITS_MAX: usize = 1_000;
+/// The texts that a node writes while it translates a SQL query.
 pub const SQL_REWRITE_BYTES_MAX: usize = 32 << 20;
 /// The memory of a method in SQL, with its sorts and temporary tables.
 pub const SQL_METHOD_MEMORY_BYTES_MAX: usize = 32 << 20;
 /// Instructions of SQLite in a method that cost as much as one scanned row.
 pub const SQL_INSTRUCTIONS_PER_STEP: usize = 250;
+/// Instructions of SQLite between two checks for an interrupt.
+pub const SQL_INSTRUCTIONS_PER_CHECK: usize = 500;
 /// Optional filters in one statement of a method.
 pub const SQL_OPTIONAL_FILTERS_MAX: usize = 32;
 /// Prepared statements of one schema that a thread keeps.

@@ -65,7 +65,7 @@ impl PersonalParts {
                 field = message.get_field_by_name(name).or(message.get_field_by_json_name(name))?;
             }
             let has_no_mark = PersonalParts::of_field(&field).0.is_empty();
-            (has_no_mark && can_hold_text(&field)).then_some(field)
+            has_no_mark.then_some(field)
         })
     }
 }
@@ -87,14 +87,6 @@ fn value_kind(field: &FieldDescriptor) -> Kind {
 /// The well-known types have no marks, and their JSON does not follow their fields.
 fn message_of(field: &FieldDescriptor) -> Option<MessageDescriptor> {
     value_kind(field).as_message().filter(|it| it.package_name() != "google.protobuf").cloned()
-}
-
-fn can_hold_text(field: &FieldDescriptor) -> bool {
-    let is_number = |kind: Kind| !matches!(kind, Kind::String | Kind::Bytes | Kind::Message(_));
-    match value_kind(field) {
-        Kind::Message(message) => !message.fields().all(|it| is_number(it.kind())),
-        kind => !is_number(kind),
-    }
 }
 
 fn is_personal(field: &FieldDescriptor) -> bool {

@@ -23,6 +23,7 @@ pub(crate) enum Operator {
     AtLeast,
     Below,
     AtMost,
+    IsNull,
     /// The function `contains`.
     Contains,
 }
@@ -66,7 +67,6 @@ pub(crate) struct IndexColumn {
     pub(crate) is_exact: bool,
     /// The index has the items of this column.
     pub(crate) is_list: bool,
-    pub(crate) has_ranges: bool,
     /// The index sorts the column as SQL does.
     pub(crate) has_order: bool,
     /// Several rows with NULL in this column can be equal in all columns of the index.
@@ -116,9 +116,9 @@ fn plan(index: &Index, wanted: &Wanted) -> Option<Plan> {
     if free.iter().any(|it| it.is_list) {
         return None;
     }
-    if let Some(next) = free.first().filter(|next| next.has_ranges) {
+    if let Some(next) = free.first() {
         conditions.extend(find(next, &[Operator::Above, Operator::AtLeast]));
-        conditions.extend(find(next, &[Operator::Below, Operator::AtMost]));
+        conditions.extend(find(next, &[Operator::Below, Operator::AtMost, Operator::IsNull]));
     }
     let equal_rows = match fixed.len() {
         _ if free.is_empty() => 0.0,

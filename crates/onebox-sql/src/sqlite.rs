@@ -24,6 +24,7 @@
 
 mod authorizer;
 mod clock;
+mod collations;
 mod functions;
 pub(crate) mod memory;
 mod values;
@@ -34,17 +35,16 @@ use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{from_ref, null, null_mut};
 use std::rc::Rc;
 
-use onebox_service::{Code, Outcome, Refusal};
+use onebox_service::{Outcome, Refusal};
 use rusqlite::ffi;
 
 use self::virtual_table::Module;
-use crate::limits::{SQL_PATTERN_BYTES_MAX, SQL_VALUE_BYTES_MAX};
+use crate::errors::{invalid, read_only, too_large};
+use crate::limits::{SQL_INSTRUCTIONS_PER_CHECK, SQL_VALUE_BYTES_MAX};
 use crate::plan::Plan;
 use crate::table::Execution;
 use crate::value::Value;
-
-/// The instructions of SQLite between two checks for an interrupt.
-pub(crate) const PROGRESS_INSTRUCTIONS: c_int = 500;
+use crate::values::Operation;
 
 /// The number of the first plan. `json_each` has plans with lower numbers.
 const FIRST_PLAN: usize = 10;
@@ -74,13 +74,6 @@ pub(crate) struct Connection {
 /// A prepared statement of a connection.
 #[derive(Clone, Copy)]
 pub(crate) struct Statement(usize);
-
-/// A column of a result.
-pub(crate) struct ResultColumn {
-    pub(crate) name: String,
-    /// The declared type. Empty for an expression.
-    pub(crate) kind: String,
-}
 
 /// A connection while it has an execution.
 pub(crate) struct Session<'s> {
@@ -150,17 +143,17 @@ impl Session<'_> {
                 (ffi::SQLITE_LIMIT_ATTACHED, 0),
                 (ffi::SQLITE_LIMIT_WORKER_THREADS, 0),
                 (ffi::SQLITE_LIMIT_LENGTH, SQL_VALUE_BYTES_MAX),
-                (ffi::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, SQL_PATTERN_BYTES_MAX),
             ] {
                 ffi::sqlite3_limit(database, limit, value as c_int);
             }
             ffi::sqlite3_progress_handler(
                 database,
-                PROGRESS_INSTRUCTIONS,
+                SQL_INSTRUCTIONS_PER_CHECK as c_int,
                 Some(progress),
                 null_mut(),
             );
-            self.check(functions::register(database, is_declared))?;
+            self.check(functions::register(database))?;
+            self.check(collations::register(database))?;
             let authorize = Some(authorizer::authorize as _);
             self.check(ffi::sqlite3_set_authorizer(database, authorize, null_mut()))?;
             for (position, table) in self.execution.tables.iter().enumerate() {
@@ -194,26 +187,24 @@ impl Session<'_> {
                 || ffi::sqlite3_stmt_readonly(statement) == 0
                 || ffi::sqlite3_column_count(statement) == 0
             {
-                return Err(authorizer::read_only());
+                return Err(read_only());
             }
         }
         Ok(Statement(self.connection.statements.len() - 1))
     }
 
     /// Returns the highest number of a parameter.
-    pub(crate) fn parameter_count(&self, statement: Statement) -> usize {
+    fn parameter_count(&self, statement: Statement) -> usize {
         // SAFETY: The statement is prepared.
         unsafe { ffi::sqlite3_bind_parameter_count(self.pointer(statement)) as usize }
     }
 
-    pub(crate) fn columns(&self, statement: Statement) -> Vec<ResultColumn> {
+    pub(crate) fn column_names(&self, statement: Statement) -> Vec<String> {
         let statement = self.pointer(statement);
         // SAFETY: The statement is prepared, and each text is copied at once.
         unsafe {
-            Vec::from_iter((0..ffi::sqlite3_column_count(statement)).map(|it| ResultColumn {
-                name: string(ffi::sqlite3_column_name(statement, it)),
-                kind: string(ffi::sqlite3_column_decltype(statement, it)),
-            }))
+            let columns = 0..ffi::sqlite3_column_count(statement);
+            columns.map(|it| string(ffi::sqlite3_column_name(statement, it))).collect()
         }
     }
 
@@ -232,7 +223,13 @@ impl Session<'_> {
     }
 
     /// Runs a statement, and removes its parameters.
-    pub(crate) fn read(&mut self, statement: Statement, each: &mut EachRow<'_>) -> Outcome<()> {
+    pub(crate) fn read(
+        &mut self,
+        statement: Statement,
+        operations: &Rc<[Operation]>,
+        each: &mut EachRow<'_>,
+    ) -> Outcome<()> {
+        self.execution.operations.replace(Rc::clone(operations));
         let (statement, mut row) = (self.pointer(statement), Vec::new());
         // SAFETY: The statement is prepared. The values of a row are valid until the next step,
         // and need no mutex on a connection of one thread.
@@ -247,6 +244,8 @@ impl Session<'_> {
             loop {
                 row.clear();
                 match ffi::sqlite3_step(statement) {
+                    // A collation cannot report its failure to SQLite.
+                    code if self.execution.has_failed() => return Err(self.error(code)),
                     ffi::SQLITE_ROW => {}
                     ffi::SQLITE_DONE => return Ok(()),
                     code => return Err(self.error(code)),
@@ -283,16 +282,7 @@ impl Session<'_> {
         let message = unsafe { string(ffi::sqlite3_errmsg(self.database())) };
         self.execution.take_failure().unwrap_or_else(|| match code {
             ffi::SQLITE_NOMEM => memory::exhausted(),
-            ffi::SQLITE_TOOBIG => {
-                let size = SQL_VALUE_BYTES_MAX >> 20;
-                let message = format!("a value of the query exceeds {size} MiB; select less");
-                Refusal::platform(Code::ResourceExhausted, message)
-            }
-            // SQLite rejects a write to a virtual table before it calls the authorizer.
-            _ if message.contains(" may not be ") => authorizer::read_only(),
-            _ if message.starts_with("no such table") || message.starts_with("no such column") => {
-                invalid(format!("{message}; `sql .tables` lists the tables and their columns"))
-            }
+            ffi::SQLITE_TOOBIG => too_large(),
             _ => invalid(message),
         })
     }
@@ -324,7 +314,8 @@ unsafe extern "C" fn progress(_: *mut c_void) -> c_int {
     // Only the first request of a thread prepares a declared query, and must not pay for that.
     let is_free = execution.request.is_some() && execution.is_preparing.get();
     let check = || if is_free { Ok(()) } else { (execution.check_interrupt)() };
-    execution.guard(|| memory::check().and_then(|()| check())).is_none().into()
+    (execution.has_failed() || execution.guard(|| memory::check().and_then(|()| check())).is_none())
+        .into()
 }
 
 /// Copies a text of SQLite.
@@ -341,8 +332,4 @@ unsafe fn string(text: *const c_char) -> String {
 
 fn c_string(text: &str) -> Outcome<CString> {
     CString::new(text).map_err(|_| invalid("the query contains a NUL character; write char(0)"))
-}
-
-pub(crate) fn invalid(message: impl Into<String>) -> Refusal {
-    Refusal::platform(Code::InvalidArgument, message)
 }

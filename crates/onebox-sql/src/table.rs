@@ -2,26 +2,32 @@
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::rc::Rc;
 
 use onebox_service::untyped::RequestAccess;
 use onebox_service::{Code, Outcome, Refusal};
 
+use crate::limits::SQL_INSTRUCTIONS_PER_CHECK;
+use crate::personal_parts::PersonalParts;
 use crate::plan::{Index, Plan};
-use crate::shapes::Shapes;
+use crate::types::Type;
 use crate::value::Value;
+use crate::values::Operation;
 
 /// The name and the columns of a table in SQL.
-#[derive(Clone)]
 pub(crate) struct Definition {
     pub(crate) name: &'static str,
-    /// The name and the declared type of each column.
-    pub(crate) columns: Vec<(String, &'static str)>,
-    /// The type of each column in the schema.
-    pub(crate) shapes: Vec<Shapes>,
+    pub(crate) columns: Vec<TypedColumn>,
     pub(crate) key: Vec<usize>,
-    pub(crate) has_events: bool,
+}
+
+/// A column of a table or of a result.
+#[derive(Clone)]
+pub(crate) struct TypedColumn {
+    pub(crate) name: String,
+    pub(crate) kind: Type,
+    pub(crate) personal: PersonalParts,
 }
 
 pub(crate) trait Table {
@@ -49,8 +55,10 @@ pub(crate) struct Execution<'e> {
     panic: Cell<Option<Box<dyn Any + Send>>>,
     /// The first error of a callback. SQLite itself receives only a code.
     failure: RefCell<Option<Refusal>>,
-    /// The columns and functions that have returned a large integer.
-    large_sources: RefCell<BTreeSet<String>>,
+    /// Those of the running statement.
+    pub(crate) operations: RefCell<Rc<[Operation]>>,
+    /// The work of functions since they have checked for an interrupt.
+    work: Cell<usize>,
 }
 
 impl<'e> Execution<'e> {
@@ -66,7 +74,8 @@ impl<'e> Execution<'e> {
             is_preparing: Cell::new(false),
             panic: Cell::new(None),
             failure: RefCell::default(),
-            large_sources: RefCell::default(),
+            operations: RefCell::default(),
+            work: Cell::new(0),
         }
     }
 
@@ -95,14 +104,14 @@ impl<'e> Execution<'e> {
         self.failure.take()
     }
 
-    /// Records that a column or function passes a value to SQLite.
-    pub(crate) fn observe(&self, source: &str, value: Value<'_>) {
-        if matches!(value, Value::Large(_)) && !self.large_sources.borrow().contains(source) {
-            self.large_sources.borrow_mut().insert(source.to_owned());
-        }
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failure.borrow().is_some()
     }
 
-    pub(crate) fn take_large_sources(&self) -> BTreeSet<String> {
-        self.large_sources.take()
+    /// Counts the work of a function like that many instructions of SQLite.
+    pub(crate) fn charge(&self, work: usize) -> Outcome<()> {
+        let total = self.work.get() + work;
+        self.work.set(total % SQL_INSTRUCTIONS_PER_CHECK);
+        (0..total / SQL_INSTRUCTIONS_PER_CHECK).try_for_each(|_| (self.check_interrupt)())
     }
 }

@@ -1,13 +1,18 @@
 //! The values of a query: those of SQLite, and integers from 2^63 on.
 //!
 //! SQLite holds a large integer as a blob: its digits with leading zeros, and a mark. Blobs sort
-//! after all numbers and by their bytes, so equality and order are exact. `avg` and `total` read the
-//! digits at the beginning of the blob.
+//! after all numbers and by their bytes, so equality and order are exact. It holds NaN as a text,
+//! which equals itself and sorts after all floats, as in PostgreSQL.
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::Write;
 use std::sync::LazyLock;
 
+use onebox_service::Outcome;
+
+use crate::errors::out_of_range;
+
+pub(crate) const NAN: &[u8] = b"NaN";
 /// The digits of the largest `u128`.
 const DIGITS: usize = 39;
 /// The digits, a zero byte that ends them, and the mark.
@@ -26,6 +31,15 @@ pub(crate) enum Value<'v> {
     Blob(&'v [u8]),
 }
 
+/// A value that owns its bytes.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Held {
+    /// Has no bytes.
+    Plain(Value<'static>),
+    Text(String),
+    Blob(Vec<u8>),
+}
+
 impl<'v> Value<'v> {
     pub(crate) fn unsigned(number: u128) -> Value<'v> {
         i64::try_from(number).map_or(Value::Large(number), Value::Integer)
@@ -42,6 +56,71 @@ impl<'v> Value<'v> {
     pub(crate) fn of_blob(blob: &'v [u8]) -> Value<'v> {
         let is_marked = blob.len() == BLOB_BYTES && blob.ends_with(&*MARK);
         is_marked.then(|| parse(&blob[..DIGITS])).flatten().map_or(Value::Blob(blob), Value::Large)
+    }
+
+    pub(crate) fn integer(self) -> Option<i128> {
+        match self {
+            Value::Integer(number) => Some(number.into()),
+            Value::Large(number) => number.try_into().ok(),
+            Value::Null | Value::Real(_) | Value::Text(_) | Value::Blob(_) => None,
+        }
+    }
+
+    pub(crate) fn real(self) -> Option<f64> {
+        match self {
+            Value::Real(real) => Some(real),
+            Value::Text(NAN) => Some(f64::NAN),
+            _ => self.integer().map(|it| it as f64),
+        }
+    }
+
+    pub(crate) fn text(self) -> Option<&'v str> {
+        if let Value::Text(text) = self { str::from_utf8(text).ok() } else { None }
+    }
+
+    pub(crate) fn hold(self) -> Held {
+        match self {
+            Value::Null => Held::NULL,
+            Value::Integer(number) => Held::Plain(Value::Integer(number)),
+            Value::Large(number) => Held::Plain(Value::Large(number)),
+            Value::Real(real) => real.into(),
+            Value::Text(text) => Held::Text(String::from_utf8_lossy(text).into_owned()),
+            Value::Blob(blob) => Held::Blob(blob.to_vec()),
+        }
+    }
+}
+
+impl Held {
+    pub(crate) const NULL: Held = Held::Plain(Value::Null);
+
+    /// `None` stands for an overflow.
+    pub(crate) fn integer(number: Option<i128>) -> Outcome<Held> {
+        let value = number.and_then(|number| match u128::try_from(number) {
+            Ok(unsigned) => Some(Value::unsigned(unsigned)),
+            Err(_) => number.try_into().ok().map(Value::Integer),
+        });
+        let message = "an integer is outside of -2^63 to 2^127; compute with decimal(x)";
+        value.map(Held::Plain).ok_or_else(|| out_of_range(message))
+    }
+
+    pub(crate) fn view(&self) -> Value<'_> {
+        match self {
+            Held::Plain(value) => *value,
+            Held::Text(text) => Value::Text(text.as_bytes()),
+            Held::Blob(blob) => Value::Blob(blob),
+        }
+    }
+}
+
+impl From<bool> for Held {
+    fn from(flag: bool) -> Held {
+        Held::Plain(Value::Integer(flag.into()))
+    }
+}
+
+impl From<f64> for Held {
+    fn from(real: f64) -> Held {
+        Held::Plain(Value::Real(real))
     }
 }
 

@@ -8,10 +8,11 @@
 mod check;
 mod fields;
 mod method;
+mod pages;
 mod parameters;
 mod request_rows;
 mod target;
-mod text;
+mod views;
 
 use std::cell::{Cell, RefCell};
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -23,17 +24,21 @@ use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage};
 
 use self::method::{Method, Select};
-use self::parameters::{Page, Values};
+use self::pages::{NEXT_PAGE_TOKEN, Page, PageRequest};
+use self::parameters::Values;
 use self::request_rows::{NoEvents, RequestRows};
-use self::target::Target;
-use super::exactness;
+use self::target::{Rows, Target};
 use super::reads::{Reads, Rejections};
 use super::row_table::{RowTable, TableSchema};
-use crate::limits::{SQL_INSTRUCTIONS_PER_STEP, SQL_METHOD_MEMORY_BYTES_MAX, SQL_STATEMENTS_MAX};
-use crate::sqlite::{Connection, PROGRESS_INSTRUCTIONS, Session, Statement, memory};
+use crate::Query;
+use crate::compile::Program;
+use crate::limits::{
+    SQL_INSTRUCTIONS_PER_CHECK, SQL_INSTRUCTIONS_PER_STEP, SQL_METHOD_MEMORY_BYTES_MAX,
+    SQL_STATEMENTS_MAX,
+};
+use crate::sqlite::{Connection, Session, Statement, memory};
 use crate::table::{Execution, Table};
 use crate::value::Value;
-use crate::{Query, rewrite};
 
 /// The schemas whose statements a thread keeps. A push has two at once.
 const SCHEMAS_MAX: usize = 4;
@@ -55,7 +60,16 @@ pub struct DeclaredQueries {
 struct Prepared {
     schema: u64,
     connection: Connection,
-    statements: BTreeMap<Variant, (Statement, Target)>,
+    statements: BTreeMap<Variant, Translation>,
+}
+
+struct Translation {
+    program: Program,
+    target: Target,
+    /// SQLite sorts all rows for each page.
+    is_sorted: bool,
+    /// A paged query has one statement for each form of [range](Page::ranges).
+    statements: BTreeMap<String, Statement>,
 }
 
 /// One form of a statement.
@@ -63,8 +77,8 @@ struct Prepared {
 struct Variant {
     /// The address of the [`Select`].
     select: usize,
-    /// Has a bit for each optional filter whose parameter is absent.
-    absent: u32,
+    /// The parameters whose optional filters are left out.
+    absent: Vec<usize>,
     rejections: Rejections,
 }
 
@@ -75,12 +89,13 @@ impl DeclaredQueries {
         memory::install();
         let pool = DescriptorPool::decode(descriptors).expect("the descriptors are valid");
         let service = pool.get_service_by_name(service).expect("the schema has its service");
-        let methods = service.methods().filter_map(|it| Some((it.name().into(), Method::of(&it)?)));
-        DeclaredQueries {
-            id: COUNT.fetch_add(1, Ordering::Relaxed),
-            tables: infos.iter().map(|info| TableSchema::new(&pool, info)).collect(),
-            methods: methods.collect(),
-        }
+        let tables = Vec::from_iter(infos.iter().map(|info| TableSchema::new(&pool, info)));
+        let definitions = Vec::from_iter(tables.iter().map(|it| &it.definition));
+        let methods = service.methods();
+        let methods = methods
+            .filter_map(|it| Some((it.name().into(), Method::of(&it, &definitions)?)))
+            .collect();
+        DeclaredQueries { id: COUNT.fetch_add(1, Ordering::Relaxed), tables, methods }
     }
 
     /// Returns the encoded response to an encoded request. Unwinds at the end of the budget.
@@ -93,7 +108,8 @@ impl DeclaredQueries {
         let mut values = Values::of(method, access, request)?;
         let mut response = DynamicMessage::new(method.response.clone());
         for select in &method.selects {
-            let page = select.is_paged.then(|| Page::of(name, method, request)).transpose()?;
+            let page =
+                select.is_paged.then(|| PageRequest::of(name, method, request)).transpose()?;
             let run = Run { method, select, access, page: page.as_ref() };
             self.with_tables(select, access, |reads, execution| {
                 reads.until_accepted(|| {
@@ -120,7 +136,7 @@ impl DeclaredQueries {
         work: impl FnOnce(&Reads<'_>, &Execution<'_>) -> T,
     ) -> T {
         let charge = || {
-            let steps = PROGRESS_INSTRUCTIONS as usize / SQL_INSTRUCTIONS_PER_STEP;
+            let steps = SQL_INSTRUCTIONS_PER_CHECK / SQL_INSTRUCTIONS_PER_STEP;
             (0..steps).for_each(|_| access.charge_scanned(0));
             Ok(())
         };
@@ -142,8 +158,7 @@ impl DeclaredQueries {
             is_complete: &|table, index| Ok(untyped::is_complete(access, table, index)),
             rows: Cell::new(0),
             rejections: RefCell::default(),
-            hides_comparisons: select.hides_comparisons,
-            has_count: select.has_count,
+            has_count: select.facts.has_count,
         };
         let tables = Vec::from_iter(self.tables.iter().map(|schema| RowTable { schema, reads }));
         let tables = Vec::from_iter(tables.iter().map(|table| table as &dyn Table));
@@ -171,7 +186,7 @@ struct Run<'r> {
     method: &'r Method,
     select: &'r Select,
     access: &'r dyn RequestAccess,
-    page: Option<&'r Page>,
+    page: Option<&'r PageRequest>,
 }
 
 impl Run<'_> {
@@ -182,58 +197,106 @@ impl Run<'_> {
         values: &mut Values<'_>,
         response: &mut DynamicMessage,
     ) -> Outcome<()> {
-        let Run { method, select, access, page } = *self;
         let variant = Variant {
-            select: std::ptr::from_ref(select).addr(),
-            absent: values.absent(&select.text.filters)?,
+            select: std::ptr::from_ref(self.select).addr(),
+            absent: values.absent(&self.select.facts.filters)?,
             rejections: reads.rejections.borrow().clone(),
         };
-        let result = connection.enter(execution, |session| {
-            let absent = variant.absent;
-            let (statement, target) = match statements.entry(variant) {
+        connection.enter(execution, |session| {
+            let Translation { program, target, is_sorted, statements } = match statements
+                .entry(variant)
+            {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(place) => {
-                    place.insert(prepare(session, execution, (method, select), absent)?)
+                    let translation = self.translate(session, execution, &place.key().absent)?;
+                    place.insert(translation)
                 }
             };
-            for (number, parameter) in (1..).zip(&select.text.parameters) {
-                let value = values.get(*parameter, page)?;
-                if matches!(value, Value::Large(_)) {
-                    execution.observe(&text::large_name(number), value);
+            let keys = program.template.as_ref().map_or(&[][..], |it| &it.keys);
+            let mut page = self.page.map(|it| it.begin(keys, self.access)).transpose()?;
+            let mut rows = target.begin(self.page.map_or(usize::MAX, |it| it.size));
+            let limit = self.limit_number();
+            let ranges = page.as_ref().map(|it| it.ranges(limit + 1, *is_sorted));
+            for range in ranges.unwrap_or_else(|| vec![String::new()]) {
+                let statement = match (statements.entry(range), &program.template) {
+                    (Entry::Occupied(known), _) => *known.get(),
+                    (Entry::Vacant(place), None) => *place.insert(session.prepare(&program.sql)?),
+                    (Entry::Vacant(place), Some(template)) => {
+                        let sql =
+                            format!("{} LIMIT ?{limit}", template.with_condition(place.key()));
+                        *place.insert(session.prepare(&sql)?)
+                    }
+                };
+                for position in &program.facts.parameters {
+                    session.bind(statement, position + 1, values.get(*position)?)?;
                 }
-                session.bind(*statement, number, value)?;
+                self.read(session, (statement, program), page.as_mut(), &mut rows)?;
+                if rows.has_more {
+                    break;
+                }
             }
-            let mut rows = target.begin(page.map_or(usize::MAX, |it| it.size));
-            session.read(*statement, &mut |row| {
-                access.charge_scanned(row.iter().map(|value| value.bytes()).sum());
-                rows.add(row)
-            })?;
-            let has_more = rows.finish(response)?;
-            page.inspect(|page| page.finish(has_more, response));
-            Ok(())
-        });
-        let sources = execution.take_large_sources();
-        if !sources.is_empty() {
-            let text = select.text.with_names(|number| values.stand_in(select, number, page));
-            exactness::check(&text, execution.tables, &sources)?;
+            if let Some(page) = page.filter(|_| rows.has_more) {
+                let token = prost_reflect::Value::String(page.next_token(self.access));
+                response.set_field_by_name(NEXT_PAGE_TOKEN, token);
+            }
+            rows.finish(response)
+        })
+    }
+
+    /// Returns the number of the parameter with the `LIMIT` of a page. Its start follows.
+    fn limit_number(&self) -> usize {
+        self.method.parameters.len() + 1
+    }
+
+    fn translate(
+        &self,
+        session: &mut Session<'_>,
+        execution: &Execution<'_>,
+        absent: &[usize],
+    ) -> Outcome<Translation> {
+        let Run { method, select, .. } = self;
+        let definitions = Vec::from_iter(execution.tables.iter().map(|it| it.definition()));
+        let program = select.compile(&definitions, &method.parameters, absent)?;
+        let target = Target::new(&method.response, select.field.as_ref(), &program.columns)?;
+        let steps = if select.is_paged { plan_steps(session, &program)? } else { Vec::new() };
+        let is_sorted = steps.last().is_some_and(|it| it.contains("TEMP B-TREE FOR ORDER BY"));
+        Ok(Translation { program, target, is_sorted, statements: BTreeMap::new() })
+    }
+
+    fn read(
+        &self,
+        session: &mut Session<'_>,
+        (statement, program): (Statement, &Program),
+        mut page: Option<&mut Page<'_>>,
+        rows: &mut Rows<'_>,
+    ) -> Outcome<()> {
+        if let Some((page, request)) = page.as_deref().zip(self.page) {
+            // One more row shows whether another page follows.
+            let limit = Value::Integer(request.size as i64 + 1 + i64::from(page.repeated));
+            let values = [limit].into_iter().chain(page.start.iter().map(|it| it.view()));
+            (self.limit_number()..)
+                .zip(values)
+                .try_for_each(|(at, it)| session.bind(statement, at, it))?;
         }
-        result
+        session.read(statement, &program.operations, &mut |row| {
+            self.access.charge_scanned(row.iter().map(|value| value.bytes()).sum());
+            let Some(page) = &mut page else { return rows.add(row) };
+            let is_passed = page.is_repeated(row) || rows.add(row)?;
+            if is_passed {
+                page.pass(row);
+            }
+            Ok(is_passed)
+        })
     }
 }
 
-/// Prepares a statement without the optional filters that have a bit in `absent`.
-fn prepare(
-    session: &mut Session<'_>,
-    execution: &Execution<'_>,
-    (method, select): (&Method, &Select),
-    absent: u32,
-) -> Outcome<(Statement, Target)> {
-    let text = select.text.variant(absent);
-    let mut statement = session.prepare(&exactness::with_exact_literals(&text))?;
-    let target = Target::new(&method.response, select.field.as_ref(), &session.columns(statement))?;
-    let definitions = Vec::from_iter(execution.tables.iter().map(|it| it.definition()));
-    if let Some(text) = rewrite::by_value(&text, &definitions, &select.shapes, &|| Ok(()))? {
-        statement = session.prepare(&exactness::with_exact_literals(&text))?;
-    }
-    Ok((statement, target))
+/// Returns the lines of `EXPLAIN QUERY PLAN`.
+fn plan_steps(session: &mut Session<'_>, program: &Program) -> Outcome<Vec<String>> {
+    let explain = session.prepare(&format!("EXPLAIN QUERY PLAN {}", program.sql))?;
+    let mut steps = Vec::new();
+    session.read(explain, &program.operations, &mut |row| {
+        steps.extend(row.last().and_then(|it| it.text()).map(str::to_owned));
+        Ok(true)
+    })?;
+    Ok(steps)
 }

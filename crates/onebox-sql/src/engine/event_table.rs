@@ -9,12 +9,12 @@ use prost_reflect::prost_types::Timestamp;
 
 use super::reads::Reads;
 use crate::columns::write_sortable;
-use crate::conversion::Domain;
+use crate::personal_parts::PersonalParts;
 use crate::plan::{Index, IndexColumn, Operator, Plan};
-use crate::shapes::{Form, Shape};
 use crate::sqlite::memory::Reservation;
-use crate::table::{Cursor, Definition, Table};
-use crate::value::{Value, parse};
+use crate::table::{Cursor, Definition, Table, TypedColumn};
+use crate::types::{Shape, Type};
+use crate::value::Value;
 use crate::{Direction, Event, EventBatches};
 
 /// The second name serves a service that has a table `events` of its own.
@@ -34,30 +34,34 @@ enum Column {
     Data,
 }
 
-const COLUMNS: [(Column, &str, &str); 7] = [
-    (Column::Sequence, "sequence", "INTEGER"),
-    (Column::Time, "time", "TEXT"),
-    (Column::Type, "type", "TEXT"),
-    (Column::Method, "method", "TEXT"),
-    (Column::Caller, "caller", "TEXT"),
-    (Column::Request, "request", "TEXT"),
-    (Column::Data, "data", "TEXT"),
+const COLUMNS: [(Column, &str); 7] = [
+    (Column::Sequence, "sequence"),
+    (Column::Time, "time"),
+    (Column::Type, "type"),
+    (Column::Method, "method"),
+    (Column::Caller, "caller"),
+    (Column::Request, "request"),
+    (Column::Data, "data"),
 ];
 
 pub(super) fn definition(pool: &DescriptorPool, name: &'static str) -> Definition {
-    let columns = COLUMNS.map(|(_, name, kind)| (name.to_owned(), kind)).into();
     let option = pool.get_extension_by_name("onebox.event");
-    let shapes = COLUMNS.map(|(column, ..)| match column {
-        Column::Sequence => Shape::IntegerColumn.into(),
-        Column::Time => Shape::Scalar(Domain::Time, Form::Sortable).into(),
-        Column::Type | Column::Method | Column::Caller | Column::Request => Shape::Text.into(),
-        Column::Data => pool
-            .all_messages()
-            .filter(|it| option.as_ref().is_some_and(|event| it.options().has_extension(event)))
-            .map(Shape::Message)
-            .collect(),
+    let columns = COLUMNS.map(|(column, name)| {
+        let kind = match column {
+            Column::Sequence => Type::Integer,
+            Column::Time => Type::Time,
+            Column::Type | Column::Method | Column::Request => Type::TEXT,
+            Column::Caller => Type::Caller,
+            Column::Data => {
+                let events = (pool.all_messages()).filter(|it| {
+                    option.as_ref().is_some_and(|event| it.options().has_extension(event))
+                });
+                Type::Json(Shape::OneOf(events.map(Shape::Message).collect()))
+            }
+        };
+        TypedColumn { name: name.to_owned(), kind, personal: PersonalParts::default() }
     });
-    Definition { name, columns, shapes: shapes.into(), key: vec![0], has_events: true }
+    Definition { name, columns: columns.into(), key: vec![0] }
 }
 
 pub(super) struct EventTable<'t> {
@@ -76,7 +80,6 @@ impl Table for EventTable<'_> {
             has_equality: true,
             is_exact: false,
             is_list: false,
-            has_ranges: true,
             has_order: true,
             has_ties: false,
         }];
@@ -175,8 +178,9 @@ fn sequences(plan: &Plan, arguments: &[Value<'_>]) -> RangeInclusive<u64> {
     for (condition, value) in plan.conditions.iter().zip(arguments) {
         let number = match *value {
             Value::Integer(number) => Some(number),
-            Value::Text(digits) => parse(digits),
-            Value::Null | Value::Large(_) | Value::Real(_) | Value::Blob(_) => None,
+            Value::Null | Value::Large(_) | Value::Real(_) | Value::Text(_) | Value::Blob(_) => {
+                None
+            }
         };
         let Some(number) = number.map(|number| number.max(0).unsigned_abs()) else { continue };
         match condition.operator {
@@ -185,7 +189,7 @@ fn sequences(plan: &Plan, arguments: &[Value<'_>]) -> RangeInclusive<u64> {
             Operator::AtLeast => first = number,
             Operator::Below => last = number.saturating_sub(1),
             Operator::AtMost => last = number,
-            Operator::Contains => {}
+            Operator::IsNull | Operator::Contains => {}
         }
     }
     first.max(1)..=last

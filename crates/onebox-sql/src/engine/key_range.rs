@@ -3,15 +3,15 @@
 //! Invariant: the range contains every row that SQLite would accept. A value of an unexpected type
 //! therefore does not narrow the range.
 
+use onebox_service::amount_keys::{append_decimal, append_money};
 use onebox_service::key_fields::NULL;
 use onebox_service::keyspace::{end_of_prefix, pack_onto};
-use prost_reflect::Kind;
-use prost_reflect::prost_types::Timestamp;
 
 use super::row_decoder::Field;
-use crate::columns::{VALID_SECONDS, sortable};
 use crate::plan::{Operator, Plan};
-use crate::value::{Value, parse};
+use crate::types::Type;
+use crate::value::Value;
+use crate::values::{casts, decimal, times};
 
 pub(super) enum KeyRange {
     Empty,
@@ -32,23 +32,34 @@ impl KeyRange {
         plan: &Plan,
         arguments: &[Value<'_>],
     ) -> KeyRange {
-        if arguments.contains(&Value::Null) {
-            return KeyRange::Empty;
-        }
         let (mut from, mut to) = (None, None);
         for (condition, value) in plan.conditions.iter().zip(arguments) {
-            let (kind, operator) = (&fields[condition.column].kind, condition.operator);
+            let (field, operator) = (&fields[condition.column], condition.operator);
             match operator {
-                Operator::Equal if is_word_for_integer(kind, *value) => return KeyRange::Empty,
+                Operator::IsNull if !field.is_nullable => return KeyRange::Empty,
+                Operator::IsNull => {
+                    // An index from before release 0.4.0 has an absent time at 1970.
+                    let mut end = prefix.clone();
+                    if field.item == Type::Time {
+                        pack_onto(&0, &mut end)
+                    } else {
+                        end.push(NULL)
+                    }
+                    return KeyRange::between(prefix, end_of_prefix(end));
+                }
+                _ if *value == Value::Null => return KeyRange::Empty,
+                Operator::Equal | Operator::Contains if is_name_for_id(field, *value) => {
+                    return KeyRange::Empty;
+                }
                 Operator::Equal | Operator::Contains => {
-                    if pack(kind, *value, &mut prefix).is_none() {
+                    if pack(&field.item, *value, &mut prefix).is_none() {
                         return KeyRange::Between(prefix.clone(), end_of_prefix(prefix));
                     }
                 }
                 Operator::Above | Operator::AtLeast => {
-                    from = bound(&prefix, kind, operator, *value)
+                    from = bound(&prefix, field, operator, *value)
                 }
-                Operator::Below | Operator::AtMost => to = bound(&prefix, kind, operator, *value),
+                Operator::Below | Operator::AtMost => to = bound(&prefix, field, operator, *value),
             }
         }
         if plan.is_lookup {
@@ -62,77 +73,47 @@ impl KeyRange {
 }
 
 /// Returns true if the keys with a value are exactly those that SQLite would accept.
-pub(super) fn is_exact(kind: &Kind, operator: Operator, value: Value<'_>) -> bool {
-    match (kind, value) {
-        (_, Value::Null) => true,
-        // SQL has only the first name of a number.
-        (Kind::Enum(values), Value::Text(name)) => {
-            let value = str::from_utf8(name).ok().and_then(|it| values.get_value_by_name(it));
-            value.is_some_and(|it| values.get_value(it.number()) == Some(it))
-        }
-        // `contains` compares digits as a text.
-        (_, Value::Text(_)) if is_integer(kind) && operator == Operator::Contains => false,
-        _ => is_word_for_integer(kind, value) || pack(kind, value, &mut Vec::new()).is_some(),
-    }
+pub(super) fn is_exact(field: &Field, value: Value<'_>) -> bool {
+    value == Value::Null
+        || is_name_for_id(field, value)
+        || pack(&field.item, value, &mut Vec::new()).is_some()
 }
 
-fn is_integer(kind: &Kind) -> bool {
-    !matches!(kind, Kind::String | Kind::Bytes | Kind::Bool | Kind::Enum(_) | Kind::Message(_))
+/// The name of a caller that is no user equals no integer.
+fn is_name_for_id(field: &Field, value: Value<'_>) -> bool {
+    field.item == Type::Integer && matches!(value, Value::Text(_))
 }
 
-/// Such a text, like the name of a caller that is no user, equals no integer.
-fn is_word_for_integer(kind: &Kind, value: Value<'_>) -> bool {
-    is_integer(kind) && matches!(value, Value::Text(text) if !text.iter().any(u8::is_ascii_digit))
-}
-
-fn bound(prefix: &[u8], kind: &Kind, operator: Operator, value: Value<'_>) -> Option<Vec<u8>> {
+fn bound(prefix: &[u8], field: &Field, operator: Operator, value: Value<'_>) -> Option<Vec<u8>> {
     let mut key = prefix.to_vec();
-    let is_after = if let (Kind::Message(_), Value::Text(text)) = (kind, value) {
-        pack_onto(&second_of(text), &mut key);
-        matches!(operator, Operator::Below | Operator::AtMost)
+    pack(&field.item, value, &mut key)?;
+    Some(if matches!(operator, Operator::Above | Operator::AtMost) {
+        end_of_prefix(key)
     } else {
-        pack(kind, value, &mut key)?;
-        matches!(operator, Operator::Above | Operator::AtMost)
-    };
-    Some(if is_after { end_of_prefix(key) } else { key })
-}
-
-/// Returns the last second whose text does not sort after this text. SQL compares times as texts,
-/// so the search also suits a bound like `2026-03`.
-fn second_of(text: &[u8]) -> i64 {
-    let (mut low, mut high) = VALID_SECONDS.into_inner();
-    while low < high {
-        let seconds = high - (high - low) / 2;
-        if sortable(Timestamp { seconds, nanos: 0 }).as_bytes() <= text {
-            low = seconds;
-        } else {
-            high = seconds - 1;
-        }
-    }
-    low
+        key
+    })
 }
 
 /// Appends a value as a field of a key, if the field can have this value.
-fn pack(kind: &Kind, value: Value<'_>, key: &mut Vec<u8>) -> Option<()> {
+fn pack(kind: &Type, value: Value<'_>, key: &mut Vec<u8>) -> Option<()> {
     match (kind, value) {
-        (Kind::String, Value::Text(text)) => pack_onto(&str::from_utf8(text).ok()?, key),
-        (Kind::Bytes, Value::Blob(bytes)) => pack_onto(&bytes, key),
-        (Kind::Bool, Value::Integer(number @ 0..=1)) => pack_onto(&(number == 1), key),
-        (Kind::Enum(values), Value::Text(name)) => {
-            pack_onto(&values.get_value_by_name(str::from_utf8(name).ok()?)?.number(), key);
+        (Type::Text(_), Value::Text(_)) => pack_onto(&value.text()?, key),
+        (Type::Bytes, Value::Blob(bytes)) => pack_onto(&bytes, key),
+        (Type::Bool, Value::Integer(number @ 0..=1)) => pack_onto(&(number == 1), key),
+        // `contains` has the name of a value.
+        (Type::Enum(_), Value::Text(_)) => {
+            pack(kind, casts::read(value.text()?, kind)?.view(), key)?
         }
-        (Kind::Message(_), Value::Text(text)) => {
-            let time = onebox_service::Timestamp::read(str::from_utf8(text).ok()?).ok()?;
-            pack_onto(&time, key);
+        (Type::Time, Value::Text(_)) => pack_onto(&times::read(value.text()?)?, key),
+        (Type::Decimal, Value::Text(_)) => append_decimal(value.text()?, key).ok()?,
+        (Type::Money, Value::Text(_)) => {
+            let (amount, currency) = decimal::split_money(value.text()?);
+            append_money(currency, amount, key).ok()?;
         }
-        (Kind::String | Kind::Bytes | Kind::Bool | Kind::Enum(_) | Kind::Message(_), _) => {
-            return None;
-        }
-        // The other fields of keys are integers, whose encoding does not depend on their width.
-        (_, Value::Integer(number)) => pack_onto(&number, key),
-        (_, Value::Large(number)) => pack_onto(&u64::try_from(number).ok()?, key),
-        (_, Value::Text(digits)) => pack_onto(&parse::<i64>(digits)?, key),
-        (_, Value::Null | Value::Real(_) | Value::Blob(_)) => return None,
+        // The encoding of an integer does not depend on its width.
+        (Type::Integer | Type::Enum(_), Value::Integer(number)) => pack_onto(&number, key),
+        (Type::Integer, Value::Large(number)) => pack_onto(&u64::try_from(number).ok()?, key),
+        _ => return None,
     }
     Some(())
 }

@@ -1,17 +1,17 @@
 //! Writes the result of a query as JSON, within its limit.
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use onebox_service::{Code, Outcome, Refusal};
-use serde_json::{json, to_writer};
+use serde_json::{Value as Json, json, to_writer};
 
+use crate::errors::out_of_range;
 use crate::limits::SQL_RESULT_BYTES_MAX;
-use crate::sqlite::invalid;
+use crate::table::TypedColumn;
+use crate::types::Type;
 use crate::value::Value;
-
-/// JavaScript rounds larger integers, so they become strings.
-const JSON_INTEGER_MAX: u64 = (1 << 53) - 1;
+use crate::values::json::{scalar, write as to_json};
 
 pub(super) struct Output {
+    columns: Vec<TypedColumn>,
     /// The rows, separated by commas.
     json: Vec<u8>,
     rows_left: usize,
@@ -19,8 +19,8 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) fn new(rows_max: usize) -> Output {
-        Output { json: Vec::new(), rows_left: rows_max, has_more: false }
+    pub(super) fn new(columns: Vec<TypedColumn>, rows_max: usize) -> Output {
+        Output { columns, json: Vec::new(), rows_left: rows_max, has_more: false }
     }
 
     /// Returns false if the result has no place for the row.
@@ -35,7 +35,7 @@ impl Output {
         }
         for (column, value) in row.iter().enumerate() {
             self.json.push(if column == 0 { b'[' } else { b',' });
-            write(&mut self.json, *value)?;
+            write(&mut self.json, *value, &self.columns[column].kind)?;
             if self.json.len() > SQL_RESULT_BYTES_MAX {
                 let size = SQL_RESULT_BYTES_MAX >> 20;
                 let message =
@@ -47,27 +47,21 @@ impl Output {
         Ok(true)
     }
 
-    pub(super) fn finish(self, columns: &[String], rows_read: u64) -> Vec<u8> {
-        let start = format!(r#"{{"columns":{},"rows":["#, json!(columns));
+    pub(super) fn finish(self, rows_read: u64) -> Vec<u8> {
+        let names = json!(Vec::from_iter(self.columns.iter().map(|it| &it.name)));
+        let types = Json::from_iter(self.columns.iter().map(|it| it.kind.to_string()));
+        let start = format!(r#"{{"columns":{names},"types":{types},"rows":["#);
         let end = format!(r#"],"hasMore":{},"rowsRead":{rows_read}}}"#, self.has_more);
         [start.as_bytes(), &self.json, end.as_bytes()].concat()
     }
 }
 
-fn write(out: &mut Vec<u8>, value: Value<'_>) -> Outcome<()> {
-    let not_text = |_| invalid("a text in the result is not UTF-8; select it with hex()");
-    let written = match value {
-        Value::Null => to_writer(out, &()),
-        Value::Integer(number) if number.unsigned_abs() <= JSON_INTEGER_MAX => {
-            to_writer(out, &number)
-        }
-        Value::Integer(number) => to_writer(out, &format_args!("{number}")),
-        Value::Large(number) => to_writer(out, &format_args!("{number}")),
-        Value::Real(f64::INFINITY) => to_writer(out, "Infinity"),
-        Value::Real(f64::NEG_INFINITY) => to_writer(out, "-Infinity"),
-        Value::Real(number) => to_writer(out, &number),
-        Value::Text(text) => to_writer(out, str::from_utf8(text).map_err(not_text)?),
-        Value::Blob(blob) => to_writer(out, &BASE64_STANDARD.encode(blob)),
+fn write(out: &mut Vec<u8>, value: Value<'_>, kind: &Type) -> Outcome<()> {
+    let json = match kind {
+        Type::Money if value != Value::Null => to_json(value, kind).map(|it| it.to_string().into()),
+        _ => scalar(value, kind),
     };
-    written.map_err(|error| Refusal::platform(Code::Internal, error.to_string()))
+    let unfit = || out_of_range(format!("the result has a value that is no valid {kind}; cast it"));
+    to_writer(out, &json.ok_or_else(unfit)?)
+        .map_err(|it| Refusal::platform(Code::Internal, it.to_string()))
 }

@@ -16,9 +16,6 @@ pub(super) enum Rejection {
     /// An index from before release 0.4.0 has an absent time at 1970, but SQL sorts NULL first.
     /// SQLite must then sort.
     TimeOrder,
-    /// The query compares a text column with a number. '1' and '01' can then be equal, so no index
-    /// receives a condition on that column.
-    Coerced { table: u32, column: usize },
     /// The query compares a column with a value that no key has in that form.
     Inexact { table: u32, column: usize },
     /// The query uses a column of a table whose rows the plan only counts.
@@ -36,8 +33,6 @@ pub(super) struct Reads<'r> {
     /// The rows and events that the cursors have passed to SQLite.
     pub(super) rows: Cell<u64>,
     pub(super) rejections: RefCell<Rejections>,
-    /// See [`crate::rewrite::hides_comparisons`].
-    pub(super) hides_comparisons: bool,
     /// The query has `count`, so it may need only the number of a table's rows.
     pub(super) has_count: bool,
 }

@@ -1,23 +1,26 @@
 //! Reads the columns of a row from the wire format of protobuf. Only messages allocate.
 //!
-//! Invariant: each value equals the cell that [`crate::columns`] returns for the mirror.
+//! Invariant: each value has the form of its [`Type`].
 
-use std::fmt::Write;
-
+use onebox_service::money::Money;
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
-use prost_reflect::prost_types::Timestamp;
+use prost_reflect::prost_types::{Duration, Timestamp};
 use prost_reflect::{DynamicMessage, Kind};
 
-use crate::columns::{Cell, Column, ColumnType, is_valid, write_sortable};
+use crate::columns::{Cell, Column, is_valid, write_sortable};
+use crate::types::Type;
 use crate::value::Value;
+use crate::values::{decimal, times};
 
 /// A column, with the properties that its descriptor would have to look up for each row.
 pub(super) struct Field {
     pub(super) column: Column,
     number: u32,
     pub(super) kind: Kind,
-    is_nullable: bool,
+    /// The type of the field, or of the items of its list.
+    pub(super) item: Type,
+    pub(super) is_nullable: bool,
     pub(super) is_list: bool,
 }
 
@@ -25,8 +28,19 @@ impl Field {
     pub(super) fn new(column: Column) -> Field {
         let (number, kind) = (column.field.number(), column.field.kind());
         let is_nullable = column.field.supports_presence() && !column.is_key;
-        Field { is_list: column.field.is_list(), column, number, kind, is_nullable }
+        let (item, is_list) = (Type::of_kind(&kind), column.field.is_list());
+        Field { column, number, kind, item, is_nullable, is_list }
     }
+}
+
+#[derive(Message)]
+struct Date {
+    #[prost(int32, tag = "1")]
+    year: i32,
+    #[prost(int32, tag = "2")]
+    month: i32,
+    #[prost(int32, tag = "3")]
+    day: i32,
 }
 
 /// A field in a row: a number, or the place of its bytes.
@@ -92,9 +106,9 @@ impl<'d> RowDecoder<'d> {
         let Slot { bits, start, end } = slot.unwrap_or_default();
         Some(match &field.kind {
             _ if slot.is_none() && field.is_nullable => Value::Null,
-            _ if field.column.kind == ColumnType::Json => self.reflect(row, field)?,
+            _ if field.is_list => self.reflect(row, field)?,
             Kind::Bool => Value::Integer((bits != 0).into()),
-            Kind::Int32 | Kind::Sfixed32 => Value::Integer((bits as i32).into()),
+            Kind::Int32 | Kind::Sfixed32 | Kind::Enum(_) => Value::Integer((bits as i32).into()),
             Kind::Uint32 | Kind::Fixed32 => Value::Integer((bits as u32).into()),
             Kind::Int64 | Kind::Sfixed64 => Value::Integer(bits as i64),
             Kind::Sint32 | Kind::Sint64 => {
@@ -105,22 +119,45 @@ impl<'d> RowDecoder<'d> {
             Kind::Double => Value::Real(f64::from_bits(bits)),
             Kind::String => Value::Text(&row[start..end]),
             Kind::Bytes => Value::Blob(&row[start..end]),
-            Kind::Enum(values) => {
-                self.text.clear();
-                match values.get_value(bits as i32) {
-                    Some(value) => self.text.push_str(value.name()),
-                    None => write!(self.text, "{}", bits as i32).ok()?,
-                }
-                Value::Text(self.text.as_bytes())
-            }
-            Kind::Message(_) if field.column.kind != ColumnType::Time && !field.column.is_key => {
-                self.reflect(row, field)?
-            }
-            Kind::Message(_) => match self.time(row, column).filter(is_valid) {
-                Some(time) => Value::Text(write_sortable(time, &mut self.text).as_bytes()),
-                None => self.reflect(row, field)?,
-            },
+            Kind::Message(_) => self.message(row, &row[start..end], field)?,
         })
+    }
+
+    fn message<'v>(&'v mut self, row: &[u8], bytes: &'v [u8], field: &Field) -> Option<Value<'v>> {
+        self.text = match field.item {
+            Type::Time => {
+                let Some(time) = Timestamp::decode(bytes).ok().filter(is_valid) else {
+                    return self.reflect(row, field);
+                };
+                return Some(Value::Text(write_sortable(time, &mut self.text).as_bytes()));
+            }
+            Type::Decimal => match bytes {
+                // The only field, with a length below 128.
+                [0x0a, length, digits @ ..]
+                    if usize::from(*length) == digits.len() && decimal::is_plain(digits) =>
+                {
+                    return Some(Value::Text(digits));
+                }
+                _ => match &String::decode(bytes).ok()?[..] {
+                    "" => "0".to_owned(),
+                    digits => decimal::write(&decimal::read(digits)?).ok()?,
+                },
+            },
+            Type::Duration => {
+                let Duration { seconds, nanos } = Duration::decode(bytes).ok()?;
+                decimal::of_nanos(seconds.into(), nanos.into())
+            }
+            Type::Money => {
+                let Money { currency_code: currency, units, nanos } = Money::decode(bytes).ok()?;
+                format!("{} {currency}", decimal::of_nanos(units.into(), nanos.into()))
+            }
+            Type::Date => {
+                let Date { year, month, day } = Date::decode(bytes).ok()?;
+                times::join_date([year, month, day])
+            }
+            _ => return self.reflect(row, field),
+        };
+        Some(Value::Text(self.text.as_bytes()))
     }
 
     /// Decodes the whole row, for JSON, a wrapper or an invalid time.

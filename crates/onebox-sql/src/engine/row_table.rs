@@ -13,12 +13,14 @@ use super::reads::{Reads, Rejection};
 use super::row_decoder::{Field, RowDecoder};
 use super::scan::{Scan, unreadable};
 use crate::Direction;
-use crate::columns::{Layout, free_name, is_valid, type_name};
+use crate::columns::{Layout, free_name, is_valid};
+use crate::personal_parts::PersonalParts;
 use crate::plan::{Index, IndexColumn, Operator, Plan};
-use crate::shapes::Shape;
 use crate::sqlite::memory::Reservation;
-use crate::table::{Cursor, Definition, Table};
+use crate::table::{Cursor, Definition, Table, TypedColumn};
+use crate::types::Type;
 use crate::value::Value;
+use crate::values::json;
 
 /// The cost of beginning a scan. The unit is one row of a scan.
 const SEEK_COST: f64 = 10.0;
@@ -44,16 +46,13 @@ impl TableSchema {
         let positions = |fields: &[FieldInfo]| Vec::from_iter(fields.iter().map(position));
         // As in an export, no column has the name of the tenant, so no name is reserved.
         let mut taken = Vec::new();
-        let named = columns.iter().map(|it| {
-            (free_name(it.field.name(), it.field.number(), &mut taken), type_name(it.kind))
+        let typed = columns.iter().map(|it| TypedColumn {
+            name: free_name(it.field.name(), it.field.number(), &mut taken),
+            kind: Type::of_field(&it.field),
+            personal: PersonalParts::of_field(&it.field),
         });
-        let definition = Definition {
-            name: info.name,
-            columns: named.collect(),
-            shapes: columns.iter().map(|it| Shape::of_column(it).into()).collect(),
-            key: positions(info.key),
-            has_events: false,
-        };
+        let definition =
+            Definition { name: info.name, columns: typed.collect(), key: positions(info.key) };
         let indexes = info.indexes.iter().map(|index| positions(index.fields)).collect();
         TableSchema {
             info,
@@ -74,13 +73,8 @@ impl TableSchema {
         parts.into_iter().flatten().copied()
     }
 
-    /// Times are the only messages in keys.
-    fn is_time(&self, key_column: usize) -> bool {
-        matches!(self.fields[key_column].kind, Kind::Message(_))
-    }
-
-    fn is_text(&self, column: usize) -> bool {
-        self.definition.columns[column].1 == "TEXT" && !self.fields[column].is_list
+    fn is_time(&self, column: usize) -> bool {
+        self.fields[column].item == Type::Time
     }
 
     /// Fails for a table that a migration has yet to fill, or has replaced.
@@ -111,6 +105,25 @@ impl TableSchema {
         None
     }
 
+    /// Requests of earlier releases could store any text in a decimal.
+    #[cold]
+    fn unreadable(&self, row: &[u8], column: usize) -> Refusal {
+        let (Definition { name, columns, key }, mut decoder) =
+            (&self.definition, RowDecoder::new(&self.fields));
+        if columns[column].kind != Type::Decimal || decoder.load(row).is_none() {
+            return self.corrupt();
+        }
+        let key = key.iter().map(|at| {
+            let value = decoder.value(row, *at).and_then(|it| json::scalar(it, &columns[*at].kind));
+            format!("{} = {}", columns[*at].name, value.unwrap_or_default())
+        });
+        let (key, column) = (Vec::from_iter(key).join(", "), &columns[column].name);
+        let message = format!(
+            "the row of {name} with {key} has a malformed decimal in {column}; correct that row"
+        );
+        Refusal::platform(Code::FailedPrecondition, message)
+    }
+
     fn corrupt(&self) -> Refusal {
         let message =
             format!("a row of table {} is invalid or missing; use another node", self.info.name);
@@ -131,21 +144,16 @@ impl RowTable<'_> {
             // An entry ends with the key, which can repeat a field. SQLite passes a condition once.
             let is_first =
                 self.schema.columns_of(number).position(|it| it == column) == Some(position);
-            // A key sorts an enum by its number, and SQL by its name.
-            let has_ranges = !matches!(self.schema.fields[column].kind, Kind::Enum(_));
             let (table, is_time) = (self.schema.info.id, self.schema.is_time(column));
             let is_trusted = !is_time || !self.reads.has(Rejection::TimeOrder);
-            let is_coerced = self.reads.has(Rejection::Coerced { table, column });
-            let is_hidden = self.reads.hides_comparisons && self.schema.is_text(column);
             let is_exact = !is_time && !self.reads.has(Rejection::Inexact { table, column });
             let is_list = self.schema.fields[column].is_list;
             IndexColumn {
                 column,
-                has_equality: is_first && !is_coerced && !is_hidden && (is_exact || !is_list),
+                has_equality: is_first && (is_exact || !is_list),
                 is_exact,
                 is_list,
-                has_ranges,
-                has_order: has_ranges && is_trusted,
+                has_order: is_trusted,
                 has_ties,
             }
         });
@@ -247,11 +255,8 @@ impl RowCursor<'_> {
         }
         for (position, (condition, value)) in plan.conditions.iter().zip(arguments).enumerate() {
             let (column, operator) = (condition.column, condition.operator);
-            if matches!(value, Value::Integer(_) | Value::Real(_)) && schema.is_text(column) {
-                return self.reads.reject(Rejection::Coerced { table, column });
-            }
             let must_be_exact = position < plan.exact || operator == Operator::Contains;
-            if must_be_exact && !is_exact(&schema.fields[column].kind, operator, *value) {
+            if must_be_exact && !is_exact(&schema.fields[column], *value) {
                 return self.reads.reject(Rejection::Inexact { table, column });
             }
         }
@@ -318,6 +323,6 @@ impl Cursor for RowCursor<'_> {
             self.load()?;
         }
         let row = if self.index == 0 { self.scan.value() } else { &self.indexed_row };
-        self.decoder.value(row, column).ok_or_else(|| self.schema.corrupt())
+        self.decoder.value(row, column).ok_or_else(|| self.schema.unreadable(row, column))
     }
 }

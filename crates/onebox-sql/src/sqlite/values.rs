@@ -6,7 +6,7 @@ use onebox_service::Outcome;
 use rusqlite::ffi;
 
 use super::memory;
-use crate::value::{Value, large_blob};
+use crate::value::{NAN, Value, large_blob};
 
 /// # Safety
 /// The value is valid, and does not change during `'v`.
@@ -50,6 +50,7 @@ pub(super) unsafe fn set_result(context: *mut ffi::sqlite3_context, value: Value
             Value::Null => ffi::sqlite3_result_null(context),
             Value::Integer(number) => ffi::sqlite3_result_int64(context, number),
             Value::Large(number) => set_blob(&large_blob(number)),
+            Value::Real(number) if number.is_nan() => set_result(context, Value::Text(NAN)),
             Value::Real(number) => ffi::sqlite3_result_double(context, number),
             Value::Text(text) => ffi::sqlite3_result_text(context, start(text), length(text), copy),
             Value::Blob(blob) => set_blob(blob),
@@ -74,6 +75,7 @@ pub(super) unsafe fn bind(
             Value::Null => ffi::sqlite3_bind_null(statement, number),
             Value::Integer(integer) => ffi::sqlite3_bind_int64(statement, number, integer),
             Value::Large(integer) => bind_blob(&large_blob(integer)),
+            Value::Real(real) if real.is_nan() => bind(statement, number, Value::Text(NAN)),
             Value::Real(real) => ffi::sqlite3_bind_double(statement, number, real),
             Value::Text(it) => {
                 ffi::sqlite3_bind_text(statement, number, start(it), length(it), copy)

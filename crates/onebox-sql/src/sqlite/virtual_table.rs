@@ -8,11 +8,12 @@ use onebox_service::Outcome;
 use rusqlite::ffi::{self, sqlite3_vtab, sqlite3_vtab_cursor};
 
 use super::values::{self, array};
-use super::{FIRST_PLAN, Plans, c_string, execution, functions, string};
+use super::{FIRST_PLAN, Plans, c_string, execution, functions};
+use crate::Direction;
 use crate::columns::quoted;
 use crate::plan::{self, Condition, Operator, Plan, Wanted};
 use crate::table::{Cursor, Definition, Execution, Table};
-use crate::{Direction, lists};
+use crate::values::lists;
 
 static METHODS: ffi::sqlite3_module = ffi::sqlite3_module {
     iVersion: 1,
@@ -48,7 +49,6 @@ struct Opened<'m> {
     base: sqlite3_vtab_cursor,
     module: &'m Module,
     execution: &'m Execution<'m>,
-    definition: &'m Definition,
     cursor: Box<dyn Cursor + 'm>,
     has_row: bool,
 }
@@ -92,8 +92,9 @@ fn call(execution: &Execution<'_>, body: impl FnOnce() -> Outcome<()>) -> c_int 
 
 /// SQLite needs the key to recognize a row that two terms of an `OR` return.
 fn declaration(Definition { columns, key, .. }: &Definition) -> String {
-    let key = Vec::from_iter(key.iter().map(|column| quoted(&columns[*column].0))).join(", ");
-    let columns = columns.iter().map(|(name, kind)| format!("{} {kind}, ", quoted(name)));
+    let key = Vec::from_iter(key.iter().map(|column| quoted(&columns[*column].name))).join(", ");
+    let columns =
+        columns.iter().map(|it| format!("{} {}, ", quoted(&it.name), it.kind.declaration()));
     format!("CREATE TABLE x ({}PRIMARY KEY ({key})) WITHOUT ROWID", String::from_iter(columns))
 }
 
@@ -183,10 +184,8 @@ unsafe fn wanted(info: *mut ffi::sqlite3_index_info, key: &[usize]) -> Wanted {
         let conditions =
             constraints.filter(|(_, it)| it.usable != 0).filter_map(|(position, it)| {
                 let (operator, column) = (operator(it.op)?, it.iColumn.try_into().ok()?);
-                let is_binary = operator == Operator::Contains
-                    || string(ffi::sqlite3_vtab_collation(info, position as c_int))
-                        .eq_ignore_ascii_case("binary");
-                is_binary.then_some(Condition { position, column, operator })
+                // A translation compares a column only in the collation of its type.
+                Some(Condition { position, column, operator })
             });
         let order = array((*info).aOrderBy, (*info).nOrderBy).iter().map(|term| {
             let direction = if term.desc == 0 { Direction::Forward } else { Direction::Backward };
@@ -211,6 +210,7 @@ fn operator(code: u8) -> Option<Operator> {
         ffi::SQLITE_INDEX_CONSTRAINT_GE => Operator::AtLeast,
         ffi::SQLITE_INDEX_CONSTRAINT_LT => Operator::Below,
         ffi::SQLITE_INDEX_CONSTRAINT_LE => Operator::AtMost,
+        ffi::SQLITE_INDEX_CONSTRAINT_ISNULL => Operator::IsNull,
         ffi::SQLITE_INDEX_CONSTRAINT_FUNCTION => Operator::Contains,
         _ => return None,
     })
@@ -225,8 +225,7 @@ unsafe extern "C" fn open(
         let (module, execution) = ((*table.cast::<Connected<'_>>()).module, execution());
         call(execution, || {
             let (base, table) = (sqlite3_vtab_cursor::default(), module.table(execution));
-            let (definition, cursor) = (table.definition(), table.open());
-            let new = Opened { base, module, execution, definition, cursor, has_row: false };
+            let new = Opened { base, module, execution, cursor: table.open(), has_row: false };
             *opened = Box::into_raw(Box::new(new)).cast();
             Ok(())
         })
@@ -276,13 +275,10 @@ unsafe extern "C" fn column(
 ) -> c_int {
     // SAFETY: Points 3 and 4 of the argument.
     unsafe {
-        let Opened { execution, definition, cursor, has_row, .. } =
-            &mut *opened.cast::<Opened<'_>>();
+        let Opened { execution, cursor, has_row, .. } = &mut *opened.cast::<Opened<'_>>();
         call(execution, || {
             if *has_row {
-                let value = cursor.value(column as usize)?;
-                execution.observe(&definition.columns[column as usize].0, value);
-                values::set_result(context, value);
+                values::set_result(context, cursor.value(column as usize)?);
             }
             Ok(())
         })

@@ -40,7 +40,7 @@ const FIELDS: [(&str, &[&str]); 7] = [
         "due",
         &[
             r#"{"year":2025,"month":12,"day":31}|'2025-12-31'"#,
-            r#"{"year":2026,"month":9,"day":2}|'2026-09-02'|'2026-09-02T00:00:00Z'"#,
+            r#"{"year":2026,"month":9,"day":2}|'2026-09-02'"#,
             r#"{"year":2026,"month":10,"day":1}|date('2026-10-01')"#,
         ],
     ),
@@ -53,8 +53,8 @@ const PLACES: [[&str; 3]; 8] = [
     ["sales e", "e.id", "e.part ->> '#'"],
     ["sales e", "e.id", "e.lines -> 0 ->> '#'"],
     ["sales e", "e.id", "e.lines -> (e.id - e.id) ->> '#'"],
-    ["sales e, json_each(e.lines) j", "e.id", "e.lines ->> ('$[' || j.key || '].#')"],
-    ["events e", "e.sequence", "json_extract(e.data, printf('$.lines[%d].#', 0))"],
+    ["sales e, json_each(e.lines) j", "e.id", "e.lines -> j.key ->> '#'"],
+    ["sales e", "e.id", "e.#"],
 ];
 
 /// The ordinary table has the rank of each value.
@@ -131,13 +131,15 @@ fn examples_return_their_rows_or_their_advice() {
             (Err(refusal), Some(advice)) => refusal.message.contains(advice),
             (Ok(_), Some(_)) | (Err(_), None) => false,
         };
-        (!is_right).then(|| format!("{}\n  {result:?}", pair[0]))
+        let found =
+            result.map_or_else(|it| format!("error: {}", it.message), |it| it["rows"].to_string());
+        (!is_right).then(|| format!("{}\n  {found}", pair[0]))
     }));
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]
-fn a_rewritten_query_keeps_its_column_names_and_its_index() {
+fn a_translated_query_keeps_its_column_names_and_its_index() {
     let query = "select Max( data->>'big' ), ID, 1 as One from events cross join sales \
                  where id = data ->> 'big' and sequence = 3";
     let result = three_sales().run(query).unwrap();
@@ -147,11 +149,30 @@ fn a_rewritten_query_keeps_its_column_names_and_its_index() {
 }
 
 #[test]
-fn a_rewrite_has_limits() {
+fn a_translation_has_limits() {
     let nested = |open: &str, close: &str, depth| {
         format!("select {}data ->> 'amount'{} from events", open.repeat(depth), close.repeat(depth))
     };
-    for query in [nested("nullif(", ", 1)", 25), nested("(", ")", 1_001)] {
-        assert!(three_sales().run(&query).unwrap_err().message.contains("too complex"));
+    let chain = format!("select 1 where {}", ["1 = 2"; 901].join(" or "));
+    for (query, expected) in [
+        (nested("nullif(", ", 1)", 25), "too complex"),
+        (nested("(", ")", 201), "nested over 200 deep"),
+        (nested("", " + 1", 20_000), "nested over 200 deep"),
+        (chain, "chains over 900"),
+        ("select decimal('1e999') * 10".to_owned(), "more than 1000 digits"),
+    ] {
+        let message = three_sales().run(&query).unwrap_err().message;
+        assert!(message.contains(expected), "{query:.80}: {message}");
     }
+}
+
+#[test]
+fn a_malformed_decimal_names_its_row() {
+    let sales = Sales::new(["1", "19,90"].map(|it| json!({ "rate": { "value": it } })));
+    sales.check("select count(*), sum(rate) from sales where id = 1", json!([[1, "1"]]));
+    let message = sales.run("select sum(rate) from sales").unwrap_err().message;
+    assert!(
+        message.contains("the row of sales with id = 2 has a malformed decimal in rate"),
+        "{message}"
+    );
 }

@@ -13,7 +13,7 @@ select k from (select a.* from (select @K k, @X v from @T) a order by v, k limit
 select k from (select @K k, @X as "a ""b" from @T where [a "b] @O @V) order by 1
 with a(k, v) as materialized (select @K, @X from @T) select k from a where v @O @V order by v, k
 with b as (select * from a), a as (select @K k, @X 'v' from @T) select k from b order by v, k
-with p(v) as (values (@V), (@V)) select count(*) from @T, p where @X @O p.v
+with p(v) as (values (@V), (null)) select count(*) from @T, p where @X @O p.v
 with p as (select @Y from sales s where s.id < 4) select count(*) from @T where @X in p
 with recursive r(k, v) as (select 0, null union select @K, @X from r, @T where @K = k + 1) select k from r order by v, k
 select @K from @T where @X not in (select @Y from sales s where s.id < 3) order by 1

@@ -4,32 +4,24 @@ use fastrand::Rng;
 
 use crate::{check, pick, random_things, seeds};
 
-const COLUMNS: &str = "name|name|name|id|shelf|colour|sold|code|low";
 const OPERATORS: &str = "=|=|=|<|<=|>|>=|is|!=";
+/// The columns of a type, its literals, and the forms of a column that is compared with them.
+const TYPES: [[&str; 3]; 5] = [
+    ["name", "'5'|'05'|' 5'|'a'|'A'|'a '|'!'|''|null", "#|#|#|+#"],
+    ["name", "'5'|'a'|'A'|'AB'|''|null", "# collate nocase"],
+    ["id|shelf|low|sold|rank", "5|5.0|9|1|0|-1|0.5|1e0|null", "#|#|#|+#|cast(# as real)"],
+    ["colour", "'RED'|'GREEN'|'BLUE'|null", "#"],
+    ["code", "x''|x'00'|x'00ff'|null", "#"],
+];
 
-fn literal(random: &mut Rng) -> &'static str {
-    pick(random, "5|5.0|'5'|'05'|' 5'|9|1|0|-1|0.5|'a'|'A'|'a '|'!'|'red'|'RED'|''|x'00'|null")
-}
-
-/// Gives a value another affinity or collation, or leaves it.
-fn disguised(random: &mut Rng, value: &str) -> String {
-    let forms = "#|#|#|#|#|#|+#|cast(# as integer)|cast(# as text)|cast(# as real)|cast(# as blob)\
-                 |cast(# as numeric)|# collate nocase|# collate rtrim|# collate binary";
-    pick(random, forms).replace('#', value)
-}
-
-/// Replaces the placeholders: a column, a value, a value from the table `b`, and an operator.
+/// Replaces the placeholders, for one type: a column, a value, a column of the table `b`, and an
+/// operator.
 fn filled(random: &mut Rng, template: &str) -> String {
+    let [columns, literals, forms] = random.choice(TYPES).unwrap();
     let fill = |letter| match letter {
-        'C' => format!("a.{}{}", pick(random, COLUMNS), pick(random, "||||||| collate nocase")),
-        'V' => {
-            let value = literal(random);
-            disguised(random, value)
-        }
-        'B' => {
-            let column = format!("b.{}", pick(random, COLUMNS));
-            disguised(random, &column)
-        }
+        'C' => pick(random, forms).replace('#', &format!("a.{}", pick(random, columns))),
+        'V' => pick(random, literals).to_owned(),
+        'B' => format!("b.{}", pick(random, columns)),
         'O' => pick(random, OPERATORS).to_owned(),
         other => other.to_string(),
     };
@@ -37,14 +29,13 @@ fn filled(random: &mut Rng, template: &str) -> String {
 }
 
 #[test]
-fn random_subqueries_joins_affinities_and_collations_ignore_the_indexes() {
+fn random_subqueries_joins_and_collations_ignore_the_indexes() {
     let conditions = "C O V|V O C|C in (V, V)|C not in (V)|C between V and V|C in (select V)\
         |C in (values (V), (V))|C in (select B from things b where b.id < 10)\
         |C O (select B from things b where b.id = 5)|C O (select V union all select V)\
         |C in (select V union select B from things b where b.id = 5)\
-        |C in (select value from json_each('[5, \"1\", \"a\"]'))\
         |(C, C) O (V, V)|(C, C) in (select B, B from things b where b.id < 10)\
-        |(a.shelf, a.id) in (select B, B from things b)|(a.name = V or a.name = V)\
+        |(a.shelf, a.id) in (select b.low, b.id from things b)|(C = V or C = V)\
         |exists (select 1 from things b where B O C and b.id + 0 < 9 and b.shelf = -2)";
     let queries = "select id from things a where # order by shelf, id\
         |select id from things a where # order by name desc, shelf desc, id desc limit 9\
@@ -56,10 +47,13 @@ fn random_subqueries_joins_affinities_and_collations_ignore_the_indexes() {
     for mut random in seeds() {
         let things = random_things(&mut random);
         for _ in 0..300 {
-            let terms = Vec::from_iter((0..random.u8(1..3)).map(|_| pick(&mut random, conditions)));
+            let terms = Vec::from_iter((0..random.u8(1..3)).map(|_| {
+                let condition = pick(&mut random, conditions);
+                filled(&mut random, condition)
+            }));
             let filter = format!("({})", terms.join(pick(&mut random, " and | or ")));
-            let template = pick(&mut random, queries).replace('#', &filter);
-            let query = filled(&mut random, &template);
+            let template = pick(&mut random, queries);
+            let query = filled(&mut random, template).replace('#', &filter);
             check(&things, &query, things.expected(&query));
         }
     }

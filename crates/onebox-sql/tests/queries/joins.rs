@@ -1,5 +1,5 @@
-//! `USING` and `NATURAL` over digits from JSON return the rows of the same join over integers,
-//! which SQLite runs without a rewrite.
+//! `USING` and `NATURAL` over digits from JSON return the rows of the same join over ordinary
+//! tables of integers.
 
 use std::ops::Range;
 
@@ -38,9 +38,14 @@ fn random_join(random: &mut Rng, tables: Range<usize>) -> String {
     }
 }
 
-fn sorted_digits(result: &Value) -> Vec<String> {
-    let rows = result["rows"].as_array().unwrap().iter();
-    let mut rows = Vec::from_iter(rows.map(|it| it.to_string().replace('"', "")));
+/// Within parentheses, SQLite moves the columns of `USING` to the front.
+fn sorted(rows: &Value) -> Vec<Vec<Option<u64>>> {
+    let cells = |row: &Value| {
+        let mut cells = Vec::from_iter(row.as_array().unwrap().iter().map(Value::as_u64));
+        cells.sort();
+        cells
+    };
+    let mut rows = Vec::from_iter(rows.as_array().unwrap().iter().map(cells));
     rows.sort();
     rows
 }
@@ -48,6 +53,10 @@ fn sorted_digits(result: &Value) -> Vec<String> {
 #[test]
 fn random_joins_in_parentheses_return_the_rows_of_integers() {
     let sales = three_sales();
+    let tables =
+        "create table sales (id, amount); insert into sales values (1, 9), (2, 50), (3, 2000);
+                  create table events as select id sequence from sales";
+    sales.store.copy.execute_batch(tables).unwrap();
     for mut random in seeds() {
         let mut compared = 0;
         while compared < 50 {
@@ -55,15 +64,13 @@ fn random_joins_in_parentheses_return_the_rows_of_integers() {
             let tables = 0..random.usize(2..=4);
             let query = format!("select {results} from {}", random_join(&mut random, tables));
             // SQLite rejects a missing or an ambiguous name.
-            let expected = match sales.run(&query.replace("@N", "amount")) {
-                Ok(expected) => expected,
-                Err(it) if it.message.contains("no such") => continue,
-                Err(it) if it.message.contains("ambiguous") => continue,
-                Err(refusal) => panic!("{query}: {refusal:?}"),
-            };
+            let ordinary = query.replace("@N", "amount");
+            if sales.store.copy.prepare(&ordinary).is_err() {
+                continue;
+            }
             let query = query.replace("@N", "data ->> 'amount'");
-            let rows = sales.run(&query).map(|it| sorted_digits(&it));
-            assert_eq!(rows, Ok(sorted_digits(&expected)), "{query}");
+            let rows = sales.run(&query).map(|it| sorted(&it["rows"]));
+            assert_eq!(rows, Ok(sorted(&sales.store.expected(&ordinary))), "{query}");
             compared += 1;
         }
     }

@@ -4,6 +4,7 @@ mod by_value;
 mod defaults;
 mod indexes;
 mod joins;
+mod methods;
 mod sales;
 mod structs;
 mod things;
@@ -51,9 +52,10 @@ fn random_condition(random: &mut Rng) -> String {
     let columns = [
         ("shelf", "-2|-1|0|1|'1'|0.5|1.0|5000000000"),
         ("id", "0|17|'17'|' 17'|-1|60.5|119|9223372036854775807|-9223372036854775808"),
-        ("name", "''|'a'|char(97, 0)|'a' collate nocase|5|'ü'"),
-        ("colour", "'RED'|'BLUE'|'9'|1"),
-        ("colour = 'RED' and at", "'1970'|'2026-03'|'2026-01-01T00:00:00.500000000Z'|2026"),
+        ("name", "''|'a'|char(97, 0)|'5'|'ü'"),
+        ("name collate nocase", "'a'|'AB'"),
+        ("colour", "'RED'|'BLUE'|'9'"),
+        ("colour = 'RED' and at", "'1970'|'2026-03'|'2026-01-01T00:00:00.500000000Z'"),
         (
             "colour = 'BLUE' and at",
             "'2026-01-01T00:00:00.000000000Z'|'2026-03-01T10:00:00.000000000Z'",
@@ -63,11 +65,11 @@ fn random_condition(random: &mut Rng) -> String {
         ("low", "-1|0"),
     ];
     let (column, values) = random.choice(columns).unwrap();
-    let values = if random.u8(..8) == 0 { "null|'x'|x'61'|''" } else { values };
+    let values = if random.u8(..8) == 0 { "null" } else { values };
     let (a, b) = (pick(random, values), pick(random, values));
     // The beginning of a time is only a bound.
     let is_bound = column.ends_with(" at") && [a, b].iter().any(|it| !it.ends_with("Z'"));
-    match pick(random, if is_bound { "<|<=|>|>=|between" } else { "=|=|=|<|<=|>|>=|in|between" }) {
+    match pick(random, if is_bound { "<|>=" } else { "=|=|=|<|<=|>|>=|in|between" }) {
         "in" => format!("{column} in ({a}, {b})"),
         "between" => format!("{column} between {a} and {b}"),
         operator => format!("{column} {operator} {a}"),
@@ -107,9 +109,9 @@ fn random_filters_and_orders_return_the_rows_of_an_ordinary_table() {
 fn values_joins_groups_and_windows_equal_those_of_an_ordinary_table() {
     let things = random_things(&mut Rng::with_seed(2));
     for query in [
-        "select * from things order by id",
+        "select shelf, id, name, at, sold, code, rank, weight, low, high, tags from things order by id",
         "select shelf, sum(rank), sum(weight), count(at), max(name) from things group by shelf",
-        "select colour, sum(distinct low), sum(null) from things group by 1 order by 1 desc",
+        "select cast(colour as integer), sum(distinct low), sum(null) from things group by 1 order by 1 desc",
         "select distinct name from things order by name",
         "select min(id), max(id), (select max(at) from things where colour = 'RED') from things",
         "select min(at) from things where colour = 'RED'",
@@ -117,7 +119,7 @@ fn values_joins_groups_and_windows_equal_those_of_an_ordinary_table() {
         "select at from things where colour = 'RED' order by at desc",
         "select a.id, b.name from things a left join things b on b.id = a.rank order by a.id",
         "select a.id, b.id from things a full join things b on b.id = a.low order by 1, 2",
-        "select count(*) from things a join things b on b.name = a.id",
+        "select count(*) from things a join things b on b.name = cast(a.id as text)",
         "select id from things where (shelf, id) > (1, 50) order by shelf, id",
         "select id from things where (shelf, id) < (-1, 50) order by shelf desc, id desc",
         "select sum(rank) over (order by id rows 2 preceding) from things order by id",
@@ -139,6 +141,7 @@ fn keys_and_indexes_limit_the_rows_that_a_query_reads() {
         "where colour = 'BLUE' and at = '2026-03-01T11:00:00+01:00'",
         "where name = 'ab' or id = 1000",
         "where colour = 'BLUE' and at >= '2026-02' and at < '2026-03-01T12'",
+        "where colour > 'GREEN'",
         "where colour = 'BLUE' order by at desc limit 3",
         "order by shelf desc, id desc limit 3",
         "order by name limit 3",
@@ -150,7 +153,7 @@ fn keys_and_indexes_limit_the_rows_that_a_query_reads() {
 }
 
 #[test]
-fn large_integers_are_exact_or_an_error() {
+fn large_integers_are_exact() {
     let ids = [5, i64::MAX as u64, 1 << 63, u64::MAX - 1, u64::MAX].map(|id| id.to_string());
     let things = Things::new(ids.iter().map(|id| json!({ "id": id, "high": id, "low": 2 })));
     let [_, below, first, second, last] = &ids;
@@ -169,33 +172,31 @@ fn large_integers_are_exact_or_an_error() {
             ("select approximate(max(#)) / 2 from things", json!([[2_f64.powi(63)]])),
             ("select # from things, (select max(#) a from things) where # = a", json!([[last]])),
             ("select # + 1 from things where id = 5", json!([[6]])),
+            (
+                "select # - 1, # % 10, # / 3 from things where # = 'MAX'",
+                json!([[second, 5, "6148914691236517205"]]),
+            ),
+            ("select # + 1 from things where # = 9223372036854775807", json!([[first]])),
+            (
+                "select sum(#) / 2, json_array(max(#)) from things",
+                json!([["27670116110564327424", format!("[\"{last}\"]")]]),
+            ),
+            ("select count(*) from things where # between 1 and 1e30 and # > price", json!([[5]])),
+            ("select count(*) from things where # like '18%'", json!([[2]])),
+            (
+                "select count(*) from things, (select avg(#) a from things) where # > a",
+                json!([[2]]),
+            ),
         ] {
             check(&things, &query(text), expected);
         }
-        for text in [
-            "select # - 1 from things",
-            "select -\"#\" from things",
-            "select 2 * # from things",
-            "select # >> 1 from things",
-            "select sum(#) / 2 from things",
-            "select sum(# % 10) from things",
-            "select cast(# as integer) from things",
-            "select json_array(#) from things",
-            "select case when sold then 1 else # end + 1 from things",
-            "select # as n from things where n % 2 = 0",
-            "select low + 1 from (select # as low from things)",
-            "select 1 from things where # = 'MAX'",
-            "select 1 from things where # between 1 and 1e30",
-            "select 1 from things where # > price",
-            "select 1 from things where # like '18%'",
-            "with m as (select avg(#) a from things) select count(*) from things, m where # > a",
-            "select 1 from things t, (select avg(#) as # from things) m where t.# > m.#",
-            "select 1 from things, (select 1e30 a) where # > a",
-            "select avg(#) a from things having max(#) > a",
-            "select price as a from things where # > a",
-            "select MAX - 1",
+        for (text, expected) in [
+            ("select -# from things", "outside of -2^63 to 2^127"),
+            ("select # * # from things", "outside of -2^63 to 2^127"),
+            ("select # >> 1 from things", "2^63 or more"),
+            ("select printf('%d', #) from things", "2^63 or more"),
         ] {
-            check_error(&things, &query(text), "2^63 or more");
+            check_error(&things, &query(text), expected);
         }
     }
 }
@@ -225,9 +226,9 @@ fn only_one_select_runs() {
         ("select 1\0 where false", "NUL"),
         (" -- nothing", "empty"),
         ("select ?", "parameter"),
-        ("select 'ü", "unrecognized token"),
-        ("select sum('a')", "not a number"),
-        ("select sum('NaN')", "not a number"),
+        ("select 'ü", "is not closed"),
+        ("select sum('a')", "'a' is no float"),
+        ("select onebox(0, 1)", "not available"),
         ("select * from replaced", "is replaced in version 2"),
         ("select * from rebuilt", "begins in version 3"),
         ("select * from events", "panicked"),
@@ -246,7 +247,7 @@ fn each_limit_ends_a_query() {
         (format!("{ENDLESS} select count(distinct {wide}) from n"), "32 MiB of memory"),
         (format!("{ENDLESS} select {wide} from n"), "result exceeds 16 MiB"),
         ("select zeroblob(9000000)".to_owned(), "exceeds 8 MiB"),
-        ("select 'a' like printf('%2000d', 1)".to_owned(), "too complex"),
+        ("select 'a' like printf('%2000d', 1)".to_owned(), "exceeds 1024 bytes"),
         (format!("select {}1", " ".repeat(200_000)), "exceeds 128 KiB"),
     ] {
         check_error(&things, &query, expected);

@@ -25,8 +25,13 @@ static ENGINE: LazyLock<Engine> =
     LazyLock::new(|| Engine::new(&TABLES, POOL.encode_to_vec().leak()));
 
 pub(crate) fn compile(file: &str) -> DescriptorPool {
+    compile_in(env!("CARGO_MANIFEST_DIR"), file)
+}
+
+pub(crate) fn compile_in(folder: &str, file: &str) -> DescriptorPool {
     let folders = ["tests/queries", "../onebox-schema/proto"];
     let folders = folders.map(|it| format!("{}/{it}", env!("CARGO_MANIFEST_DIR")));
+    let folders = folders.into_iter().chain([folder.to_owned()]);
     protox::Compiler::new(folders).unwrap().open_file(file).unwrap().descriptor_pool()
 }
 

@@ -10,7 +10,7 @@ use onebox_service::{
     AddedIndex, Bytes, Fault, FieldInfo, IndexInfo, Keyspace, Lifetime, Outcome, Row, TableInfo,
     TenantId, Timestamp,
 };
-use onebox_sql::columns::{Cell, Layout, sortable, type_name};
+use onebox_sql::columns::{Cell, Column, Layout, sortable, type_name};
 use onebox_sql::{Direction, Engine, Event, EventBatches, Events, Query};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage};
@@ -93,7 +93,9 @@ impl Things {
         LazyLock::force(&ENGINE);
         let (layout, copy) =
             (Layout::new(&POOL, &TABLES[0]), rusqlite::Connection::open_in_memory().unwrap());
-        let columns = layout.columns.iter().map(|it| format!("{} {}", it.name, type_name(it.kind)));
+        // The enum sorts by its number.
+        let kind = |it: &Column| if it.name == "colour" { "INTEGER" } else { type_name(it.kind) };
+        let columns = layout.columns.iter().map(|it| format!("{} {}", it.name, kind(it)));
         copy.execute_batch(&format!("create table things ({})", Vec::from_iter(columns).join(",")))
             .unwrap();
         copy.execute_batch("pragma automatic_index = off").unwrap();
@@ -103,7 +105,11 @@ impl Things {
         for json in rows {
             let message = POOL.get_message_by_name(THINGS.row).unwrap();
             let row = DynamicMessage::deserialize(message, json).unwrap();
-            let cells = layout.cells(&row.encode_to_vec()).unwrap().into_iter().map(sql_value);
+            let mut cells = layout.cells(&row.encode_to_vec()).unwrap();
+            cells[3] = Cell::Integer(
+                row.get_field_by_name("colour").unwrap().as_enum_number().unwrap().into(),
+            );
+            let cells = cells.into_iter().map(sql_value);
             things.copy.execute(&insert, rusqlite::params_from_iter(cells)).unwrap();
             // A scan that leaves its tenant would return a row twice.
             (TENANT.0 - 1..=TENANT.0 + 1).for_each(|tenant| things.put(TenantId(tenant), &row));
@@ -147,7 +153,8 @@ impl Things {
 
     /// Returns the rows of a query in the ordinary database.
     pub(crate) fn expected(&self, text: &str) -> Value {
-        let mut statement = self.copy.prepare(text).unwrap();
+        let text = text.replace("'RED'", "0").replace("'GREEN'", "1").replace("'BLUE'", "2");
+        let mut statement = self.copy.prepare(&text).unwrap();
         let columns = 0..statement.column_count();
         let cell = |value| match value {
             Sql::Null => Value::Null,

@@ -1,192 +1,180 @@
-//! Converts a value of SQLite to the type of a field. A value that does not fit fails the request.
+//! Converts a value of SQL to the type of a field. The build checks the types, so only the range of a
+//! value can fail a request.
 
-use onebox_service::{Code, Outcome, Refusal, Timestamp};
 use prost::Message;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::Value as Json;
 
 use crate::columns::wrapped_field;
-use crate::value::{Value, parse};
+use crate::compile::{explain_literal, unfit_literal};
+use crate::types::{Shape, Type};
+use crate::value::Value;
+use crate::values::{casts, json, times};
 
 type Reflected = prost_reflect::Value;
 
-/// A float holds each integer below this one.
-const EXACT_FLOAT_END: f64 = (1_u64 << 53) as f64;
+/// The levels of two recursive messages that the check compares.
+const DEPTH_MAX: usize = 4;
 
-/// Returns true if a column with this declared type can fill a field, or one item of it.
-pub(super) fn accepts(field: &FieldDescriptor, declared: &str, is_whole: bool) -> bool {
-    let kinds = match field.kind() {
-        _ if is_whole && (field.is_list() || field.is_map()) => "TEXT",
-        Kind::Message(it) if let Some(inner) = wrapped_field(&it) => {
-            return accepts(&inner, declared, true);
-        }
-        Kind::Message(it) if it.full_name() == "google.type.Decimal" => "TEXT INTEGER",
-        Kind::String | Kind::Message(_) => "TEXT",
-        Kind::Enum(_) => "TEXT INTEGER",
-        Kind::Bytes => "BLOB",
-        Kind::Float | Kind::Double => "REAL INTEGER",
-        _ => "INTEGER",
+/// Returns the reason why the values of a type cannot fill a field of another type.
+pub(super) fn misfit(from: &Type, to: &Type, depth: usize) -> Option<String> {
+    use Type::{
+        Bool, Caller, Date, DateTime, Decimal, Duration, Enum, Integer, Money, Real, Text, Time,
     };
-    declared.is_empty() || kinds.split(' ').any(|it| it == declared)
+    let inner = |from: &Type, to: &Type| misfit(from, to, depth + 1);
+    let fits = match (from, to) {
+        _ if from == to || depth > DEPTH_MAX => true,
+        (Type::Literal(_), _) => return unfit_literal(from, to).map(|it| explain_literal(it, to)),
+        (Type::Json(Shape::List(own)), Type::Json(Shape::List(item))) => {
+            return misfit(own, item, depth);
+        }
+        (Type::Json(Shape::Map(own)), Type::Json(Shape::Map(entry))) => {
+            let is_text = matches!(entry.0, Text(_));
+            return inner(&own.0, &entry.0)
+                .filter(|_| !is_text)
+                .or_else(|| inner(&own.1, &entry.1));
+        }
+        (Type::Json(Shape::Object(members)), Type::Json(Shape::Map(entry))) => {
+            return members.iter().find_map(|(_, kind)| inner(kind, &entry.1));
+        }
+        (
+            Type::Json(own @ (Shape::Object(_) | Shape::Message(_))),
+            Type::Json(Shape::Message(message)),
+        ) => {
+            return own.members().iter().find_map(|(name, kind)| match field_of(message, name) {
+                Some(field) => {
+                    inner(kind, &Type::of_field(&field)).map(|it| format!("member `{name}`: {it}"))
+                }
+                None => Some(format!("{} has no field `{name}`", message.name())),
+            });
+        }
+        (Enum(own), Enum(values)) => {
+            own.values().all(|it| values.get_value_by_name(it.name()).is_some())
+        }
+        (Type::Null, _) | (_, Type::Json(Shape::Unknown)) => true,
+        (Bool | Integer, Bool | Integer | Real | Decimal | Duration | Enum(_))
+        | (Caller, Integer) => true,
+        (Decimal | Duration, Real | Decimal | Duration) | (DateTime | Date, Time) => true,
+        (Type::Json(Shape::Object(_)), Decimal | Money | Date) => true,
+        (_, Text(_)) => !matches!(from, Bool | Integer | Real | Type::Bytes),
+        _ => false,
+    };
+    (!fits).then(|| {
+        format!("its type is {from}, and that of the field is {to}; change the field, or CAST it")
+    })
 }
 
-/// Converts a value that is not NULL. A whole list or map is JSON.
+fn field_of(message: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {
+    message.get_field_by_name(name).or_else(|| message.get_field_by_json_name(name))
+}
+
+/// Converts a value that is not NULL. `to` is the type of the field, or of one of its items.
 pub(super) fn convert(
     field: &FieldDescriptor,
     value: Value<'_>,
-    is_whole: bool,
-) -> Outcome<Reflected> {
-    let converted = match value {
-        Value::Text(json) if is_whole && (field.is_list() || field.is_map()) => {
-            collection(field, json)
+    (from, to): (&Type, &Type),
+) -> Option<Reflected> {
+    if let Type::Json(shape) = to {
+        let mut json = match (from, value.text()) {
+            (Type::Json(_) | Type::Literal(_), Some(text)) if let Ok(json) = text.parse() => json,
+            (_, Some(text)) if *shape != Shape::Unknown => text.parse().ok()?,
+            _ => json::write(
+                value,
+                if matches!(from, Type::Literal(_)) { &Type::TEXT } else { from },
+            )?,
+        };
+        adapt(&mut json, from, to)?;
+        if let (Kind::Message(message), Shape::Message(_) | Shape::Unknown) = (field.kind(), shape)
+        {
+            return DynamicMessage::deserialize(message, json).ok().map(Reflected::Message);
         }
-        _ if is_whole && (field.is_list() || field.is_map()) => None,
-        _ => single(&field.kind(), value),
-    };
-    // The value may be personal.
-    converted.ok_or_else(|| {
-        let message = format!(
-            "the statement has a value that does not fit the field `{}` of {}; check its type, \
-             its range and the names in its JSON",
-            field.name(),
-            field.parent_message().name()
+        let whole = serde_json::json!({ field.json_name(): json });
+        let mut parent = DynamicMessage::deserialize(field.parent_message().clone(), whole).ok()?;
+        return Some(
+            parent.take_field(field).unwrap_or_else(|| Reflected::default_value_for_field(field)),
         );
-        Refusal::platform(Code::Internal, message)
-    })
+    }
+    if casts::is_free(from, to) {
+        return single(&field.kind(), value, to);
+    }
+    // A cast would drop the fraction.
+    let real = || casts::convert(value, from, &Type::Real)?.view().real();
+    (*to != Type::Integer || real().is_some_and(|it| it.fract() == 0.0)).then_some(())?;
+    single(&field.kind(), casts::convert(value, from, to)?.view(), to)
 }
 
-fn single(kind: &Kind, value: Value<'_>) -> Option<Reflected> {
+fn single(kind: &Kind, value: Value<'_>, to: &Type) -> Option<Reflected> {
     Some(match kind {
-        Kind::Bool => Reflected::Bool(integer(value)? != 0),
+        Kind::Bool => Reflected::Bool(value.integer()? != 0),
         Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => {
-            Reflected::I32(integer(value)?.try_into().ok()?)
+            Reflected::I32(value.integer()?.try_into().ok()?)
         }
         Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => {
-            Reflected::I64(integer(value)?.try_into().ok()?)
+            Reflected::I64(value.integer()?.try_into().ok()?)
         }
-        Kind::Uint32 | Kind::Fixed32 => Reflected::U32(integer(value)?.try_into().ok()?),
-        Kind::Uint64 | Kind::Fixed64 => Reflected::U64(integer(value)?.try_into().ok()?),
-        Kind::Float => Reflected::F32(real(value)? as f32),
-        Kind::Double => Reflected::F64(real(value)?),
-        Kind::String => Reflected::String(text(value)?),
+        Kind::Uint32 | Kind::Fixed32 => Reflected::U32(value.integer()?.try_into().ok()?),
+        Kind::Uint64 | Kind::Fixed64 => Reflected::U64(value.integer()?.try_into().ok()?),
+        Kind::Float => Reflected::F32(value.real()? as f32),
+        Kind::Double => Reflected::F64(value.real()?),
+        Kind::String => Reflected::String(value.text()?.to_owned()),
         Kind::Bytes => match value {
-            Value::Blob(bytes) | Value::Text(bytes) => Reflected::Bytes(bytes.to_vec().into()),
-            Value::Null | Value::Integer(_) | Value::Large(_) | Value::Real(_) => return None,
+            Value::Blob(bytes) => Reflected::Bytes(bytes.to_vec().into()),
+            _ => return None,
         },
-        Kind::Enum(values) => {
-            Reflected::EnumNumber(match values.get_value_by_name(&text(value)?) {
-                Some(named) => named.number(),
-                None => integer(value)?.try_into().ok()?,
-            })
+        Kind::Enum(_) => Reflected::EnumNumber(value.integer()?.try_into().ok()?),
+        Kind::Message(message) if *to == Type::Time => {
+            let time = times::read(value.text()?)?.encode_to_vec();
+            Reflected::Message(DynamicMessage::decode(message.clone(), &time[..]).ok()?)
         }
-        Kind::Message(message) => Reflected::Message(nested(message, value)?),
+        Kind::Message(message) if let Some(inner) = wrapped_field(message) => {
+            let mut wrapper = DynamicMessage::new(message.clone());
+            wrapper.set_field(&inner, single(&inner.kind(), value, to)?);
+            Reflected::Message(wrapper)
+        }
+        Kind::Message(message) => Reflected::Message(
+            DynamicMessage::deserialize(message.clone(), json::write(value, to)?).ok()?,
+        ),
     })
 }
 
-fn integer(value: Value<'_>) -> Option<i128> {
-    match value {
-        Value::Integer(number) => Some(number.into()),
-        Value::Large(number) => number.try_into().ok(),
-        Value::Real(real) if real.fract() == 0.0 && real.abs() < EXACT_FLOAT_END => {
-            Some(real as i128)
+/// Converts the JSON of one type to that of another. A value without a type is read as the new one.
+fn adapt(json: &mut Json, from: &Type, to: &Type) -> Option<()> {
+    let own = if let Type::Json(shape) = from { shape } else { &Shape::Unknown };
+    match (json, to) {
+        (Json::Null, _) | (_, Type::Json(Shape::Unknown)) => {}
+        (_, Type::Json(Shape::Message(_)) | Type::Text(_) | Type::Integer) if from == to => {}
+        (Json::Array(items), Type::Json(Shape::List(item))) => {
+            // A `LEFT JOIN` without a match gives `[null]`.
+            items.retain(|it| !it.is_null() || **item == Type::Json(Shape::Unknown));
+            let from = if let Shape::List(own) = own { own } else { &Type::Any };
+            items.iter_mut().try_for_each(|it| adapt(it, from, item))?;
         }
-        // JSON has 64-bit integers as texts.
-        Value::Text(digits) => parse(digits),
-        Value::Null | Value::Real(_) | Value::Blob(_) => None,
-    }
-}
-
-fn real(value: Value<'_>) -> Option<f64> {
-    match value {
-        Value::Real(real) => Some(real),
-        Value::Text(digits) => parse(digits),
-        _ => integer(value).map(|it| it as f64),
-    }
-}
-
-fn text(value: Value<'_>) -> Option<String> {
-    match value {
-        Value::Text(text) => str::from_utf8(text).ok().map(str::to_owned),
-        Value::Integer(_) | Value::Large(_) => integer(value).map(|it| it.to_string()),
-        Value::Real(real) => Some(real.to_string()),
-        Value::Null | Value::Blob(_) => None,
-    }
-}
-
-fn nested(message: &MessageDescriptor, value: Value<'_>) -> Option<DynamicMessage> {
-    if let Some(inner) = wrapped_field(message) {
-        let mut wrapper = DynamicMessage::new(message.clone());
-        wrapper.set_field(&inner, single(&inner.kind(), value)?);
-        return Some(wrapper);
-    }
-    let text = text(value)?;
-    let mut json = match message.full_name() {
-        "google.protobuf.Timestamp" => {
-            // `datetime()` writes a space, and no zone.
-            let in_utc = |_| Timestamp::read(&format!("{}Z", text.replace(' ', "T")));
-            let time = Timestamp::read_time_or_date(&text).or_else(in_utc).ok()?;
-            return DynamicMessage::decode(message.clone(), &time.encode_to_vec()[..]).ok();
-        }
-        "google.type.Decimal" if !text.starts_with('{') => serde_json::json!({ "value": text }),
-        "google.protobuf.Duration" if parse::<f64>(text.as_bytes()).is_some() => {
-            (text + "s").into()
-        }
-        _ => serde_json::from_str(&text).unwrap_or(Json::String(text)),
-    };
-    restore(&Kind::Message(message.clone()), &mut json);
-    DynamicMessage::deserialize(message.clone(), json).ok()
-}
-
-fn collection(field: &FieldDescriptor, json: &[u8]) -> Option<Reflected> {
-    let mut json = serde_json::from_slice(json).ok()?;
-    restore_field(field, &mut json);
-    let whole = serde_json::json!({ field.json_name(): json });
-    let mut parent = DynamicMessage::deserialize(field.parent_message().clone(), whole).ok()?;
-    Some(parent.take_field(field).unwrap_or_else(|| Reflected::default_value_for_field(field)))
-}
-
-/// `json_object` and `json_group_array` write a column with JSON as a string.
-fn unquote(json: &mut Json, is_wanted: impl Fn(&Json) -> bool) {
-    let inner = json.as_str().and_then(|text| serde_json::from_str(text).ok());
-    inner.into_iter().filter(is_wanted).for_each(|inner| *json = inner);
-}
-
-/// Converts the JSON that SQL has built to that of protobuf. SQLite has bools as 0 and 1.
-fn restore(kind: &Kind, json: &mut Json) {
-    match kind.as_message().map(MessageDescriptor::full_name) {
-        // A string can be the value itself.
-        None | Some("google.protobuf.Value" | "google.protobuf.StringValue") => {}
-        Some(_) => unquote(json, |_| true),
-    }
-    match (kind, json) {
-        (Kind::Bool, json @ Json::Number(_)) => *json = (*json != 0).into(),
-        (Kind::Message(message), Json::Object(members))
-            if message.package_name() != "google.protobuf" =>
-        {
+        (Json::Object(members), Type::Json(shape)) => {
+            let known = own.members();
+            members.retain(|_, it| !it.is_null() || matches!(shape, Shape::Message(_)));
             for (name, member) in members {
-                let field =
-                    message.get_field_by_name(name).or(message.get_field_by_json_name(name));
-                field.inspect(|field| restore_field(field, member));
+                let from = match own {
+                    Shape::Map(entry) => &entry.1,
+                    _ => known.iter().find(|it| it.0 == *name).map_or(&Type::Any, |it| &it.1),
+                };
+                match shape {
+                    Shape::Message(message) => {
+                        adapt(member, from, &Type::of_field(&field_of(message, name)?))?
+                    }
+                    Shape::Map(entry) => adapt(member, from, &entry.1)?,
+                    _ => return None,
+                }
             }
         }
-        _ => {}
-    }
-}
-
-fn restore_field(field: &FieldDescriptor, json: &mut Json) {
-    unquote(json, |it| (field.is_list() && it.is_array()) || (field.is_map() && it.is_object()));
-    match (field.kind(), json) {
-        (Kind::Message(entry), Json::Object(members)) if field.is_map() => {
-            let kind = entry.map_entry_value_field().kind();
-            members.values_mut().for_each(|it| restore(&kind, it));
+        (_, Type::Json(_)) => return None,
+        (json, _) => {
+            let from = if from.is_untyped() || matches!(from, Type::Json(_)) { to } else { from };
+            let value = casts::convert(json::read(json, from)?.view(), from, to)?;
+            *json = match (to, value.view()) {
+                (Type::Enum(_), Value::Integer(number)) => number.into(),
+                (_, value) => json::write(value, to)?,
+            };
         }
-        (kind, Json::Array(items)) if field.is_list() => {
-            // A `LEFT JOIN` without a match gives `[null]`.
-            let can_be_null =
-                kind.as_message().is_some_and(|it| it.full_name() == "google.protobuf.Value");
-            items.retain(|item| can_be_null || !item.is_null());
-            items.iter_mut().for_each(|it| restore(&kind, it));
-        }
-        (kind, json) => restore(&kind, json),
     }
+    Some(())
 }

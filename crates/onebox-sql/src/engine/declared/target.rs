@@ -6,9 +6,11 @@
 use onebox_service::{Code, Outcome, Refusal};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 
-use super::fields::{accepts, convert};
+use super::fields::{convert, misfit};
 use super::method::find_field;
-use crate::sqlite::{ResultColumn, invalid};
+use crate::errors::invalid;
+use crate::table::TypedColumn;
+use crate::types::Type;
 use crate::value::Value;
 
 type Reflected = prost_reflect::Value;
@@ -20,6 +22,8 @@ pub(super) struct Target {
     item: Option<MessageDescriptor>,
     /// For each column, the fields that lead from the item to its value.
     paths: Vec<Vec<FieldDescriptor>>,
+    /// For each column, its type and that of its field.
+    kinds: Vec<(Type, Type)>,
 }
 
 /// The rows of one execution.
@@ -27,14 +31,14 @@ pub(super) struct Rows<'t> {
     target: &'t Target,
     items: Vec<Reflected>,
     items_max: usize,
-    has_more: bool,
+    pub(super) has_more: bool,
 }
 
 impl Target {
     pub(super) fn new(
         response: &MessageDescriptor,
         field: Option<&FieldDescriptor>,
-        columns: &[ResultColumn],
+        columns: &[TypedColumn],
     ) -> Outcome<Target> {
         if let Some(map) = field.filter(|it| it.is_map()) {
             let advice = "select it as a column, with json_group_object";
@@ -47,10 +51,19 @@ impl Target {
         };
         let paths = match (&item, field, columns) {
             (Some(item), ..) => Outcome::from_iter(columns.iter().map(|it| path_of(item, it)))?,
-            (None, Some(field), [only]) => check_type(field, only, false).map(|()| Vec::new())?,
+            (None, Some(_), [_]) => Vec::new(),
             (None, ..) => return Err(invalid("the field has single values; select one column")),
         };
-        let target = Target { field: field.cloned(), item, paths };
+        let mut target = Target { field: field.cloned(), item, paths, kinds: Vec::new() };
+        let kinds = columns.iter().zip(target.fields()).map(|(column, field)| {
+            let kind = if target.item.is_some() {
+                Type::of_field(field)
+            } else {
+                Type::of_kind(&field.kind())
+            };
+            (column.kind.clone(), kind)
+        });
+        target.kinds = kinds.collect();
         if let Some(item) = target.item.as_ref().filter(|_| field.is_some()) {
             check_filled(item, &Vec::from_iter(target.paths.iter().map(Vec::as_slice)), "")?;
         }
@@ -66,9 +79,44 @@ impl Target {
     }
 
     /// Returns the field that receives each column.
-    pub(super) fn fields(&self) -> impl Iterator<Item = &FieldDescriptor> {
+    fn fields(&self) -> impl Iterator<Item = &FieldDescriptor> {
         let only = self.field.as_ref().filter(|_| self.item.is_none());
         self.paths.iter().filter_map(|path| path.last()).chain(only)
+    }
+
+    /// Fails for a column whose type does not fit its field. A feature can return the result, so the
+    /// log would keep a personal value in clear if its field had no mark.
+    pub(super) fn check(&self, columns: &[TypedColumn]) -> Outcome<()> {
+        let name = |it: &FieldDescriptor| {
+            format!("the field `{}` of {}", it.name(), it.parent_message().name())
+        };
+        for ((column, field), (from, to)) in columns.iter().zip(self.fields()).zip(&self.kinds) {
+            let problem = match (column.personal.find_unmarked(field), misfit(from, to, 0)) {
+                (Some(field), _) => format!("is personal; mark {} as personal, too", name(&field)),
+                (None, Some(reason)) => format!("does not fit {}: {reason}", name(field)),
+                (None, None) => continue,
+            };
+            return Err(invalid(format!("column `{}` {problem}", column.name)));
+        }
+        Ok(())
+    }
+
+    fn convert(
+        &self,
+        column: usize,
+        field: &FieldDescriptor,
+        value: Value<'_>,
+    ) -> Outcome<Reflected> {
+        let (from, to) = &self.kinds[column];
+        // The value may be personal.
+        convert(field, value, (from, to)).ok_or_else(|| {
+            let message = format!(
+                "the statement has a value that does not fit the field `{}` of {}; check its range",
+                field.name(),
+                field.parent_message().name()
+            );
+            Refusal::platform(Code::Internal, message)
+        })
     }
 
     pub(super) fn begin(&self, items_max: usize) -> Rows<'_> {
@@ -79,7 +127,7 @@ impl Target {
 impl Rows<'_> {
     /// Returns false at the end of a page.
     pub(super) fn add(&mut self, row: &[Value<'_>]) -> Outcome<bool> {
-        let Target { field, item, paths } = self.target;
+        let Target { field, item, paths, .. } = self.target;
         if self.items.len() == self.items_max {
             self.has_more = true;
             return Ok(false);
@@ -91,21 +139,23 @@ impl Rows<'_> {
         self.items.push(match (item, field) {
             (Some(item), _) => {
                 let mut message = DynamicMessage::new(item.clone());
-                for (path, value) in paths.iter().zip(row).filter(|it| *it.1 != Value::Null) {
+                for (at, path) in paths.iter().enumerate().filter(|it| row[it.0] != Value::Null) {
                     let last = path.last().expect("a column has a field");
-                    set(&mut message, path, convert(last, *value, true)?);
+                    set(&mut message, path, self.target.convert(at, last, row[at])?);
                 }
                 Reflected::Message(message)
             }
-            (None, Some(field)) if row[0] != Value::Null => convert(field, row[0], false)?,
+            (None, Some(field)) if row[0] != Value::Null => {
+                self.target.convert(0, field, row[0])?
+            }
             // An empty list stands for NULL, which leaves a field unset, and is no item.
             (None, _) => Reflected::List(Vec::new()),
         });
         Ok(true)
     }
 
-    /// Moves the rows into the response. Returns true if another page follows.
-    pub(super) fn finish(mut self, response: &mut DynamicMessage) -> Outcome<bool> {
+    /// Moves the rows into the response.
+    pub(super) fn finish(mut self, response: &mut DynamicMessage) -> Outcome<()> {
         let field = self.target.field.as_ref();
         let is_required = field.is_none_or(|it| !it.is_list() && it.containing_oneof().is_none());
         if self.items.is_empty() && is_required {
@@ -118,7 +168,7 @@ impl Rows<'_> {
             Some(field) => self.items.into_iter().for_each(|it| response.set_field(field, it)),
             None => self.items.into_iter().for_each(|row| merge(row, response)),
         }
-        Ok(self.has_more)
+        Ok(())
     }
 }
 
@@ -145,7 +195,7 @@ fn merge(part: Reflected, whole: &mut DynamicMessage) {
 }
 
 /// Resolves the name of a column, like `author.name`.
-fn path_of(item: &MessageDescriptor, column: &ResultColumn) -> Outcome<Vec<FieldDescriptor>> {
+fn path_of(item: &MessageDescriptor, column: &TypedColumn) -> Outcome<Vec<FieldDescriptor>> {
     let (mut path, mut parent) = (Vec::new(), Some(item.clone()));
     let misnamed = |why: &str| invalid(format!("column `{}`: {why}", column.name));
     for name in column.name.split('.') {
@@ -155,20 +205,7 @@ fn path_of(item: &MessageDescriptor, column: &ResultColumn) -> Outcome<Vec<Field
         parent = field.kind().as_message().filter(|_| !field.is_list() && !field.is_map()).cloned();
         path.push(field);
     }
-    check_type(path.last().expect("a name has a part"), column, true).map(|()| path)
-}
-
-fn check_type(field: &FieldDescriptor, column: &ResultColumn, is_whole: bool) -> Outcome<()> {
-    if accepts(field, &column.kind, is_whole) {
-        return Ok(());
-    }
-    Err(invalid(format!(
-        "column `{}` is {}, which does not fit the field `{}` of {}; change the field, or CAST it",
-        column.name,
-        column.kind,
-        field.name(),
-        field.parent_message().name()
-    )))
+    Ok(path)
 }
 
 /// Checks that each field of a message has exactly one of these paths.

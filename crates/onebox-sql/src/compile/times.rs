@@ -1,0 +1,148 @@
+//! Translates SQLite's functions for times. SQLite applies the modifiers, and the translation inserts
+//! the conversion to a zone between them.
+
+use onebox_service::Outcome;
+
+use super::conversions::explain_literal;
+use super::{Compiler, Typed};
+use crate::types::Type;
+use crate::values::times::{self, DATE_BYTES};
+
+const WITH_FRACTION: &str = "%Y-%m-%d %H:%M:%f";
+
+impl Compiler<'_> {
+    pub(super) fn time_function(
+        &mut self,
+        name: &str,
+        mut arguments: Vec<Typed>,
+    ) -> Outcome<Typed> {
+        if name == "timediff" {
+            let pair = Vec::from_iter(arguments.into_iter().map(|it| self.time_value(it, false)));
+            return Ok(Typed::native(name, &pair, Type::TEXT));
+        }
+        let format = (name == "strftime").then(|| arguments.remove(0));
+        let mut arguments = arguments.into_iter();
+        let value = arguments.next().unwrap_or_else(|| Typed::of_text("now"));
+        let mut modifiers = Vec::from_iter(arguments);
+        let is_subsecond =
+            |it: &Typed| it.literal().is_some_and(|it| it.to_lowercase().starts_with("subsec"));
+        let has_fraction = is_subsecond(&value) || modifiers.iter().any(is_subsecond);
+        let kind = match (name, format.as_ref().and_then(Typed::literal)) {
+            ("date", _) => Type::Date,
+            ("datetime", _) => Type::DateTime,
+            ("unixepoch", _) if !has_fraction => Type::Integer,
+            ("unixepoch" | "julianday", _) => Type::Real,
+            // Queries compare such digits with texts, and compute with them.
+            (
+                _,
+                Some(
+                    "%s" | "%Y" | "%m" | "%d" | "%H" | "%M" | "%S" | "%w" | "%u" | "%j" | "%W"
+                    | "%V" | "%J" | "%f",
+                ),
+            ) => Type::Any,
+            _ => Type::TEXT,
+        };
+        if name == "date" && value.kind == Type::Time && modifiers.is_empty() {
+            return Ok(Typed::derived(
+                format!("substr({}, 1, {DATE_BYTES})", value.sql),
+                kind,
+                [&value],
+            ));
+        }
+        let is_zone = |it: &Typed| matches!(&it.kind, Type::Literal(all) if all.iter().any(|it| times::zone(it).is_some()));
+        let is_computed = |it: &Typed| !matches!(it.kind, Type::Literal(_));
+        let position =
+            modifiers.iter().position(is_zone).or_else(|| modifiers.iter().position(is_computed));
+        let mut later = position.map(|at| modifiers.split_off(at)).unwrap_or_default();
+        let is_day =
+            value.kind == Type::Date || value.literal().is_some_and(|it| it.len() == DATE_BYTES);
+        let is_instant = matches!(name, "datetime" | "unixepoch" | "julianday")
+            || format.as_ref().and_then(Typed::literal).is_some_and(|it| matches!(it, "%s" | "%J"));
+        let mut list = vec![self.time_value(value, !is_instant && position.is_none())];
+        list.extend(modifiers.into_iter().map(|it| self.modifier(it)));
+        if position.is_some() {
+            let zone = self.zone(later.remove(0));
+            list.insert(0, Typed::of_text(WITH_FRACTION));
+            let before = Typed::native("strftime", &list, Type::TEXT);
+            let local = if is_day {
+                before.clone()
+            } else {
+                self.apply(times::to_local, &[&before, &zone], Type::TEXT)
+            };
+            list = vec![local, self.apply(times::modifier_or_zone, &[&zone], Type::TEXT)];
+            list.extend(later.into_iter().map(|it| self.modifier(it)));
+            let fraction = Vec::from_iter(has_fraction.then(|| Typed::of_text("subsec")));
+            list.extend(fraction.clone());
+            if is_instant {
+                let local = Typed::native("datetime", &list, Type::TEXT);
+                let instant =
+                    self.apply(times::with_offset, &[&local, &zone, &before], Type::DateTime);
+                if name == "datetime" {
+                    return Ok(instant);
+                }
+                list = [vec![self.time_value(instant, false)], fraction].concat();
+            }
+        }
+        list.splice(..0, format.map(|it| self.text(it)));
+        Ok(Typed::native(name, &list, kind))
+    }
+
+    /// Returns the first argument as SQLite reads it. `keeps_clock` ignores the offset of `datetime`.
+    fn time_value(&mut self, value: Typed, keeps_clock: bool) -> Typed {
+        match &value.kind {
+            Type::DateTime if keeps_clock => {
+                self.apply(times::without_offset, &[&value], Type::TEXT)
+            }
+            Type::Time | Type::DateTime => {
+                // SQLite would round the nanoseconds, also into the next day.
+                let time = self.convert(value, &Type::Time);
+                Typed::derived(format!("substr({}, 1, 23)", time.sql), Type::TEXT, [&time])
+            }
+            Type::Literal(texts) => {
+                let is_valid = |text: &&String| {
+                    ["now", "subsec", "subsecond"].contains(&&*text.to_lowercase())
+                        || (text.len() >= DATE_BYTES && times::read(text).is_some())
+                        || times::read(&format!("2000-01-01 {text}")).is_some()
+                };
+                if let Some(text) = texts.iter().find(|it| !is_valid(it)) {
+                    self.mistake(explain_literal(text, &Type::Time));
+                }
+                value
+            }
+            Type::Null | Type::Date | Type::Text(_) | Type::Any | Type::Mixed | Type::Real => value,
+            Type::Integer => self.narrow(value),
+            _ => self.expect(value, &Type::Real),
+        }
+    }
+
+    fn zone(&mut self, modifier: Typed) -> Typed {
+        if let Type::Literal(texts) = &modifier.kind {
+            texts
+                .iter()
+                .filter(|it| times::zone(it).is_none())
+                .for_each(|it| self.check_modifier(it));
+        }
+        self.expect(modifier, &Type::TEXT)
+    }
+
+    fn modifier(&mut self, modifier: Typed) -> Typed {
+        if let Type::Literal(texts) = &modifier.kind {
+            texts.iter().for_each(|it| self.check_modifier(it));
+            if texts.iter().all(|it| times::check_modifier(it).is_ok()) {
+                return modifier;
+            }
+        }
+        let text = self.expect(modifier, &Type::TEXT);
+        self.apply(times::modifier, &[&text], Type::TEXT)
+    }
+
+    fn check_modifier(&mut self, text: &str) {
+        if text.eq_ignore_ascii_case("localtime") {
+            self.mistake(
+                "'localtime' depends on the time zone of a node; name one like 'Europe/Berlin'",
+            );
+        } else if let Err(refusal) = times::check_modifier(text) {
+            self.mistake(format!("'{text:.40}': {}", refusal.message));
+        }
+    }
+}
