@@ -87,8 +87,13 @@ fn statements_mean_what_they_say() {
         ("Long", "select value from json_each(:ids) where value > 5", long_ids, json!([10])),
         ("Times", "select contains(:all, :one)", times("2030-01-02T03:04:05.600Z"), json!([1])),
         ("Times", "select contains(:all, :one)", times("2030-01-02T03:04:05Z"), json!([0])),
-        ("Wait", "select 1 + :time", json!({ "time": "9s" }), json!([10])),
-        ("Price", "select 3 * :price", json!({ "price": { "value": "2" } }), json!([6])),
+        ("Wait", "select cast(1 + :time as int)", json!({ "time": "9s" }), json!([10])),
+        (
+            "Price",
+            "select cast(3 * :price as int)",
+            json!({ "price": { "value": "2" } }),
+            json!([6]),
+        ),
         (
             "Number",
             "select id from things where name = '' and shelf = :n",
@@ -105,7 +110,12 @@ fn statements_mean_what_they_say() {
     }
     declare(&project, "Nest", ("Nothing", "Nested"), nested);
     declare(&project, "Echo", ("Since", "Modified"), "select :at as at");
-    declare(&project, "Costly", ("Texts", "Ids"), "select id from things where contains(:ids, id)");
+    declare(
+        &project,
+        "Costly",
+        ("Texts", "Ids"),
+        "select id from things where contains(:ids, name)",
+    );
     let server = project.serve(&[], &[]);
     save(&server, json!([thing, { "id": 8 }]));
     let post = |path: &str, body: &Value| Request::post(path, body);
@@ -142,7 +152,7 @@ fn only_the_digits_of_an_id_name_its_caller() {
         ":caller = id",
         "id in (:caller, shelf)",
         ":caller in (select id from things)",
-        "id in (:caller, name)",
+        "id between :caller and :caller",
         "id = coalesce(:caller, 0)",
         "id in (select shelf from things union select :caller)",
         "id in (select :caller union all select shelf from things)",

@@ -21,6 +21,7 @@ fn the_build_names_each_mistake() {
         ("id = :caller", "id = :user", "there is no parameter :user"),
         ("id = :caller", "id = ?", "write a parameter as :name"),
         ("id = :caller", "id = random()", "random"),
+        ("id = :caller", "id = name", "in `id = name`: the types integer and text do not fit"),
         (
             "select count(*) as total, sum(rank) as ranks from found",
             "delete from things",
@@ -88,6 +89,10 @@ fn a_text_from_a_personal_value_needs_a_personal_field() {
         (plain, "(select min(value) from json_tree(profile))", "`shown` of Shown"),
         (place, "json_group_array(json_object('title', name))", "`title` of Place"),
         (place, "json_array(profile)", "`title` of Place"),
+        (plain, "(select min(key) from json_each(name))", "`shown` of Shown"),
+        (plain, "date(name)", "`shown` of Shown"),
+        ("int64 shown = 1", "cast(name as integer)", "`shown` of Shown"),
+        ("int64 shown = 1", "unixepoch(name) / 86400", "`shown` of Shown"),
     ] {
         let select = format!("select {value} as shown from members");
         check_error(build(field, &select), &format!("is personal; mark the field {unmarked}"));
