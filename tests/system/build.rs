@@ -13,6 +13,7 @@ fn main() {
     }
     onebox_schema::build("../../examples/providers/webhooks/webhooks.proto");
     onebox_schema::build("api/accounts/accounts.proto");
+    onebox_schema::build("typescript/amounts/typescript/prices.proto");
     onebox_schema::build_with_imports(
         "typescript/contracts/typescript/foreign.proto",
         &["typescript/contracts/typescript/imports"],

@@ -5,7 +5,9 @@
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
+use onebox_service::amount_keys::{is_amount, take_amount};
 use onebox_service::keyspace::unpack_first as next;
+use onebox_service::money::{self, Money};
 use onebox_service::service::TableInfo;
 use prost_reflect::prost_types::Timestamp;
 use prost_reflect::{
@@ -105,7 +107,7 @@ impl Layout {
         Ok(self.columns.iter().map(|column| column.cell(&row)).collect())
     }
 
-    /// Returns the cells of an encoded primary key.
+    /// Returns the cells of an encoded primary key. A decimal has no trailing zeros in its places.
     pub fn key_cells(&self, mut key: &[u8]) -> Result<Vec<Cell>, String> {
         let cell = |column: &Column| {
             let value = unpack(&column.field.kind(), &mut key)
@@ -160,6 +162,7 @@ fn type_of(field: &FieldDescriptor, is_key: bool) -> ColumnType {
         Kind::String | Kind::Enum(_) => ColumnType::Text,
         Kind::Bytes => ColumnType::Bytes,
         Kind::Message(it) if it.full_name() == FIELD_MASK => ColumnType::Text,
+        Kind::Message(it) if is_amount(it.full_name()) => ColumnType::Json,
         // The time types have microseconds, in which two keys could be equal.
         Kind::Message(_) if is_key => ColumnType::Text,
         Kind::Message(it) if it.full_name() == "google.protobuf.Timestamp" => ColumnType::Time,
@@ -270,7 +273,17 @@ fn unpack(kind: &Kind, key: &mut &[u8]) -> Option<Value> {
         Kind::String => Value::String(next(key)?),
         Kind::Bytes => Value::Bytes(next::<Vec<u8>>(key)?.into()),
         Kind::Enum(_) => Value::EnumNumber(next(key)?),
-        // The only message in keys is `google.protobuf.Timestamp`.
+        Kind::Message(message) if is_amount(message.full_name()) => {
+            let (currency, number) = take_amount(key)?;
+            let mut amount = DynamicMessage::new(message.clone());
+            if message.full_name() == money::NAME {
+                amount.transcode_from(&Money::new(currency, &number).ok()?).ok()?;
+            } else {
+                amount.set_field_by_number(1, Value::String(number.to_plain_string()));
+            }
+            Value::Message(amount)
+        }
+        // The only other message in keys is `google.protobuf.Timestamp`.
         Kind::Message(message) => {
             let mut time = DynamicMessage::new(message.clone());
             time.set_field_by_number(1, Value::I64(next(key)?));

@@ -1,6 +1,7 @@
 //! Services in TypeScript, on the generic server.
 
 mod absent;
+mod amounts;
 mod callers;
 mod cancellations;
 mod compaction_rules;

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
+use onebox_service::amount_keys::append_message;
 use onebox_service::keyspace::Direction;
 use onebox_service::table::NumberEncoding;
 use onebox_service::{PageTokens, Read, Rows, untyped};
@@ -252,6 +253,9 @@ impl Session {
                 onebox::private::pack(&number, &mut key);
             } else if index > 0 && field.has_presence() && value.kind() == JsKind::Absent {
                 key.extend_from_slice(field.kind.absent_key());
+            } else if let Kind::Message(shape) = &field.kind {
+                let amount = self.encode_fields(shape, value, None)?.bytes;
+                append_message(&shape.public_full_name, Some(&amount), &mut key);
             } else {
                 self.item(&field.name, &field.kind, value)?.pack(&field.kind, &mut key);
             }
