@@ -127,7 +127,12 @@ impl Compiler<'_> {
             false => value.personal.as_whole(),
         };
         let sql = match value.literal().and_then(|text| casts::read(text, to)) {
-            _ if casts::is_free(&value.kind, to) => value.sql,
+            _ if casts::is_free(&value.kind, to) => {
+                // A column would keep its collation, and its index would receive any text.
+                let is_special = value.kind.collation().is_some() || value.kind == Type::Time;
+                let is_plain = to.collation().is_none() && *to != Type::Time;
+                if is_special && is_plain { format!("({} || '')", value.sql) } else { value.sql }
+            }
             Some(Held::Text(text)) => quoted_text(&text),
             _ => self.apply(casts::cast, &[&value], to.clone()).sql,
         };

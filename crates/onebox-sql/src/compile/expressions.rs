@@ -87,6 +87,9 @@ impl Compiler<'_> {
             }
             Expr::Cast { expr, type_name } => {
                 let value = self.expression(expr, scope)?;
+                if type_name.as_ref().is_some_and(|it| it.size.is_some()) {
+                    self.mistake("a type has no size here; use round(x, n) or substr(x, 1, n)");
+                }
                 Ok(self.cast(value, type_name.as_ref().map_or("", |it| it.name)))
             }
             Expr::Case { base, when_then_pairs, else_expr } => {

@@ -62,15 +62,8 @@ impl Compiler<'_> {
         list.extend(modifiers.into_iter().map(|it| self.modifier(it)));
         if position.is_some() {
             let zone = self.zone(later.remove(0));
-            list.insert(0, Typed::of_text(WITH_FRACTION));
-            let before = Typed::native("strftime", &list, Type::TEXT);
-            let local = if is_day {
-                before.clone()
-            } else {
-                self.apply(times::to_local, &[&before, &zone], Type::TEXT)
-            };
-            list = vec![local, self.apply(times::modifier_or_zone, &[&zone], Type::TEXT)];
-            list.extend(later.into_iter().map(|it| self.modifier(it)));
+            let before;
+            (list, before) = self.in_zone(list, &zone, later, is_day)?;
             let fraction = Vec::from_iter(has_fraction.then(|| Typed::of_text("subsec")));
             list.extend(fraction.clone());
             if is_instant {
@@ -85,6 +78,48 @@ impl Compiler<'_> {
         }
         list.splice(..0, format.map(|it| self.text(it)));
         Ok(Typed::native(name, &list, kind))
+    }
+
+    /// Continues a time and its modifiers on the clock of a zone. Also returns the time in UTC before
+    /// the last of these modifiers.
+    fn in_zone(
+        &mut self,
+        earlier: Vec<Typed>,
+        zone: &Typed,
+        later: Vec<Typed>,
+        is_day: bool,
+    ) -> Outcome<(Vec<Typed>, Typed)> {
+        let evaluate = |list: Vec<Typed>| {
+            Typed::native(
+                "strftime",
+                &[vec![Typed::of_text(WITH_FRACTION)], list].concat(),
+                Type::TEXT,
+            )
+        };
+        let mut before = evaluate(earlier);
+        let local = if is_day {
+            before.clone()
+        } else {
+            self.apply(times::to_local, &[&before, zone], Type::TEXT)
+        };
+        let mut list = vec![local, self.apply(times::modifier_or_zone, &[zone], Type::TEXT)];
+        for modifier in later {
+            // A day follows the clock, and an hour has 60 minutes also while the clock is set.
+            let is_of_clock = modifier.literal().is_some_and(|it| !times::is_exact_length(it));
+            let modifier = self.modifier(modifier);
+            if is_of_clock {
+                list.push(modifier);
+                continue;
+            }
+            let on_clock = self.apply(times::only_if_exact::<false>, &[&modifier], Type::TEXT);
+            let local = evaluate([list, vec![on_clock]].concat());
+            let instant = self.apply(times::with_offset, &[&local, zone, &before], Type::DateTime);
+            let exact = self.apply(times::only_if_exact::<true>, &[&modifier], Type::TEXT);
+            before = evaluate(vec![self.time_value(instant, false), exact]);
+            self.count(before.sql.len())?;
+            list = vec![self.apply(times::to_local, &[&before, zone], Type::TEXT)];
+        }
+        Ok((list, before))
     }
 
     /// Returns the first argument as SQLite reads it. `keeps_clock` ignores the offset of `datetime`.

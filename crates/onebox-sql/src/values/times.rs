@@ -18,6 +18,7 @@ use crate::value::Held;
 pub(crate) const DATE_BYTES: usize = "2026-03-01".len();
 /// Completes the beginning of a time.
 const FIRST_MOMENT: &str = "0000-01-01T00:00:00";
+const NO_EFFECT: &str = "+0 days";
 /// The instructions of SQLite that take as long as the conversion of a time.
 const WORK: usize = 32;
 
@@ -105,7 +106,20 @@ pub(crate) fn modifier(call: &Call<'_>) -> Outcome<Held> {
 
 /// Like [`modifier`], but a zone becomes a modifier without an effect.
 pub(crate) fn modifier_or_zone(call: &Call<'_>) -> Outcome<Held> {
-    if zone(call.text(0)?).is_some() { Ok(Held::Text("+0 days".into())) } else { modifier(call) }
+    if zone(call.text(0)?).is_some() { Ok(Held::Text(NO_EFFECT.into())) } else { modifier(call) }
+}
+
+/// Returns true for a modifier that adds hours, minutes or seconds.
+pub(crate) fn is_exact_length(modifier: &str) -> bool {
+    let text = modifier.to_ascii_lowercase();
+    let has_unit = ["second", "minute", "hour"].iter().any(|it| text.contains(&format!(" {it}")));
+    has_unit || (text.contains(':') && !text.contains(' '))
+}
+
+/// Replaces a modifier of the other kind with one that has no effect.
+pub(crate) fn only_if_exact<const IS_EXACT: bool>(call: &Call<'_>) -> Outcome<Held> {
+    let modifier = call.text(0)?;
+    Ok(Held::Text(if is_exact_length(modifier) == IS_EXACT { modifier } else { NO_EFFECT }.into()))
 }
 
 /// Converts a time in UTC to the clock of a zone. Any other modifier leaves it as it is.
