@@ -1,16 +1,22 @@
 //! Lets calls wait for their admission. `onebox_client::admission` makes the decisions.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use onebox_client::admission::{Admission, Arrival, CallKind, Decision, Ending, Ticket};
 use onebox_service::MethodId;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::backend::{Answer, Call, Consistency, Pending};
 use crate::erased;
 use crate::request::problem::Problem;
 use crate::state::gateway::Gateway;
+
+/// The time for which a read may continue without its caller. Most reads end within it.
+const ABANDONED_READ_TIME_MAX: Duration = Duration::from_millis(100);
+/// The time in which a node ends a read for which nobody waits.
+const READ_ENDING_TIME: Duration = Duration::from_millis(500);
 
 type Waiter = oneshot::Sender<Decision>;
 
@@ -27,6 +33,7 @@ pub(crate) struct Place<'g> {
     ending: Ending,
     waits_since: Option<Instant>,
     running: Option<Pending<Answer>>,
+    is_read: bool,
 }
 
 impl Default for CallQueues {
@@ -67,6 +74,7 @@ impl<'g> Place<'g> {
             ending: Ending::Unanswered,
             waits_since: None,
             running: None,
+            is_read: gateway.schema().info(method).read_only,
         };
         let Some(partition) = gateway.backend.partition_for(tenant, consistency) else {
             return Ok(place);
@@ -132,8 +140,14 @@ impl Drop for Place<'_> {
         {
             // Callers that leave early would otherwise fill the leader's queue without a limit.
             let queues = Arc::clone(queues);
+            let is_read = self.is_read;
             runtime.spawn(erased::task(async move {
-                running.await;
+                if !is_read {
+                    running.await;
+                } else if timeout(ABANDONED_READ_TIME_MAX, running).await.is_err() {
+                    // The timeout has dropped the call, which ends its query.
+                    sleep(READ_ENDING_TIME).await;
+                }
                 queues.step(|admission, now| admission.end(now, ticket, Ending::Unanswered));
             }));
         } else {

@@ -119,8 +119,8 @@ impl OpenQueries {
         Arc::clone(&query.interrupt)
     }
 
-    /// Removes a query that has ended. `interrupted` is the refusal of its interrupt, if that is its
-    /// result.
+    /// Removes a query that has ended. `interrupted` is the refusal of its interrupt, if that is
+    /// its result.
     pub(crate) fn end(&self, token: Token, interrupted: Option<&Refusal>) {
         let is_cause = |it: &Interruption| interrupted.is_some_and(|by| by.code == it.code());
         if let Some(cause) = Interruption::ALL.into_iter().find(is_cause) {

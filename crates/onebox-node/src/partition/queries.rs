@@ -89,7 +89,7 @@ impl ReaderPool {
         self.readers.iter().filter_map(|(reader, _)| reader.running.current())
     }
 
-    /// Ends the queries whose caller no longer waits, and reports the other slow ones to their senders.
+    /// Ends the queries for which nobody waits, and reports the other slow ones to their senders.
     pub(crate) fn attend_to_queries(&self, uptime: u64) {
         let queries = &self.handle.queries;
         queries.enforce_deadlines(uptime);

@@ -14,6 +14,7 @@ const SECTIONS: [(&str, &[(&str, &str)]); 11] = [
         &[
             ("replica", "body_bytes_max response_bytes_max queue_requests_max queue_bytes_max"),
             ("replica", "REQUEST_REFUSED_AFTER REQUEST_REFUSED_FOR REQUEST_RESTART_AFTER"),
+            ("replica", "QUERY_TIME_MAX"),
             ("gateway", "HEAD_BYTES_MAX QUERY_PARAMETERS_MAX KEY_CHARS_MAX"),
             ("api", "NESTING_MAX"),
             ("service", "TENANT_CHARS_MAX STRUCT_LEVELS_MAX WEBHOOK_ID_RETENTION_MICROS"),
