@@ -54,6 +54,9 @@ const DATES = [
   "2030-1-31T12:00",
   "soon",
 ];
+const DATE_METHODS = Object.getOwnPropertyNames(Date.prototype)
+  .filter((it) => /^(get|set|to(?!Temporal))/.test(it))
+  .sort();
 const ORDERS = [
   (a, b) => (a % 3) - (b % 3),
   (a, b) => (a % 3 > b % 3 ? -1 : 1),
@@ -70,6 +73,11 @@ const cases = [
     new Date(millis).toTimeString(),
     new Date(millis).getTimezoneOffset(),
   ]),
+  // No method reads the zone of the machine.
+  ...each(DATE_METHODS, (name) =>
+    new Date(1896127200999)[name](name.startsWith("set") ? 3 : "en-US"),
+  ),
+  () => Date.prototype.toLocaleTimeString.call(Object.setPrototypeOf(new Date(0), null), "en-US"),
   ...each(ORDERS, (order) => [...Array(40).keys()].toSorted(order)),
   ...each(URLS, (url) => parts(new URL(url))),
   ...each(URLS, (url) => [URL.canParse(url), URL.canParse(url, "none")]),

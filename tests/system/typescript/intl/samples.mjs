@@ -143,8 +143,11 @@ function orders() {
   const tags = "en de sv da cs es tr fr-CA ru zh ja ko th de-u-co-phonebk en-u-kn en-u-kf-upper";
   const options = [
     ...["base", "accent", "case"].map((sensitivity) => ({ sensitivity })),
-    ...[{ numeric: true }, { caseFirst: "upper" }, { ignorePunctuation: true }],
-    ...[{ collation: "phonebk" }, { collation: "pinyin" }, { sensitivity: "none" }],
+    ...["phonebk", "pinyin"].map((collation) => ({ collation })),
+    { numeric: true },
+    { caseFirst: "upper" },
+    { ignorePunctuation: true },
+    { sensitivity: "none" },
   ];
   const all = [...tags.split(" ").map((it) => [it]), ...options.map((it) => ["de", it])];
   const sortedBy = (compare) => WORDS.toSorted(compare).join(" ");

@@ -41,7 +41,10 @@ for (const [name, module] of Object.entries({
  */
 function callLocalized(name, original, value, values) {
   if (name === "localeCompare") return load("intl_collator").localeCompare(original, value, values);
-  if (value instanceof Date) return load("intl_dates").formatDate(name, value, ...values);
+  // For a date with another prototype, QuickJS would use the zone of the machine.
+  if (value instanceof Date || /Date|Time/.test(name)) {
+    return load("intl_dates").formatDate(name, value, ...values);
+  }
   if (Array.isArray(value)) return value.map((it) => it?.toLocaleString(...values)).join();
   if (name === "toLocaleString") return load("intl_numbers").NumberFormat(...values).format(value);
   // These languages have their own rules for upper and lower case.

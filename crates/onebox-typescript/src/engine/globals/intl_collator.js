@@ -9,7 +9,7 @@ const { choice, joinTag, lookUp, optional, publish, resolveLocale } = load("intl
 
 const SENSITIVITIES = ["variant", "base", "accent", "case"];
 const CASES = ["upper", "lower", "false"];
-const DEFAULT_SETTINGS = JSON.stringify({ locale: "en-US", sensitivity: "variant" });
+const DEFAULTS = JSON.stringify({ locale: "en-US", sensitivity: "variant" });
 
 /** @param {Foreign} value */
 const flag = (value) => (value === undefined ? undefined : Boolean(value));
@@ -51,9 +51,10 @@ const Collator = publish(
       const numeric = this.#numeric;
       // The locale keeps each keyword that has taken effect.
       const used = Object.entries({ co: collation, kf: caseFirst, kn: numeric ? "" : "false" });
-      const locale = joinTag(base, Object.fromEntries(used.filter(([key, it]) => inTag[key] === it)));
-      const { sensitivity } = this.#settings;
-      return { locale, usage: "sort", sensitivity, ignorePunctuation, collation, numeric, caseFirst };
+      const kept = used.filter(([key, value]) => inTag[key] === value);
+      const locale = joinTag(base, Object.fromEntries(kept));
+      const [usage, sensitivity] = ["sort", this.#settings.sensitivity];
+      return { locale, usage, sensitivity, ignorePunctuation, collation, numeric, caseFirst };
     }
   },
 );
@@ -70,11 +71,12 @@ function localeCompare(original, one, values) {
   if (one === undefined || one === null) return original.call(one, other);
   const locales = values[1];
   if (locales === undefined && values[2] === undefined) {
-    const order = host.Compare(DEFAULT_SETTINGS, `${one}`.toWellFormed(), `${other}`.toWellFormed());
+    const order = host.Compare(DEFAULTS, `${one}`.toWellFormed(), `${other}`.toWellFormed());
     return order ?? original.call(one, other);
   }
   const { usage, collation, caseFirst, sensitivity, numeric, ignorePunctuation } = values[2] ?? {};
-  const key = `${locales} ${usage} ${collation} ${caseFirst} ${sensitivity} ${numeric} ${ignorePunctuation}`;
+  const key = `${locales} ${usage} ${collation} ${caseFirst} ${sensitivity} ${numeric} \
+    ${ignorePunctuation}`;
   if (last.key !== key) last = { key, compare: new Collator(locales, values[2]).compare };
   return last.compare(one, other);
 }
