@@ -248,9 +248,12 @@ fn write_parquet(
     tenant: Option<&str>,
     (data, out): (&Path, &Path),
 ) -> Result<String, String> {
-    let (mut tenants, mut bar) = (0, ProgressBar::begin());
-    let rows = crate::exports::parquet::write(&Catalogue::new(schema), out, |files| {
-        tenants = 0;
+    use crate::exports::parquet::{Finished, LongestDecimals, ParquetFiles};
+
+    let mut longest = LongestDecimals::default();
+    let (rows, tenants) = loop {
+        let mut files = ParquetFiles::create(&Catalogue::new(schema), out, &longest)?;
+        let (mut tenants, mut bar) = (0, ProgressBar::begin());
         let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
             tenants += 1;
             let opened = Opener::with_fields(PersonalFields::of(schema), space, id);
@@ -270,8 +273,12 @@ fn write_parquet(
                 add(view, name, id)
             }),
         };
-        read.map_err(|error| error.to_string())
-    })?;
+        read.map_err(|error| error.to_string())?;
+        match files.finish(out)? {
+            Finished::Rows(rows) => break (rows, tenants),
+            Finished::TooLong(found) => longest = found,
+        }
+    };
     let of = tenant.map_or_else(|| format!("{tenants} tenants"), |it| format!("the tenant {it}"));
     Ok(format!("{} rows of {of}", grouped(rows)))
 }

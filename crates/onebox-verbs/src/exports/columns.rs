@@ -3,15 +3,15 @@
 //! They are those of [`Layout`], except that a `Decimal` is a number, and a `Money` is a number
 //! with a second column for its currency. A malformed number is NULL.
 
-use bigdecimal::BigDecimal;
+use onebox_service::decimal;
+use onebox_service::money::{self, Money};
 use onebox_service::service::TableInfo;
 use onebox_sql::columns::{Cell, ColumnType, Layout, free_name};
 use prost_reflect::{DescriptorPool, FieldDescriptor};
 use serde_json::Value;
 
-/// The digits that a decimal can have on each side of its point.
-const DECIMAL_DIGITS_MAX: i64 = 1_000;
-const NANOS_PER_UNIT: i128 = 1_000_000_000;
+/// The code for no currency in ISO 4217.
+const NO_CURRENCY: &str = "XXX";
 
 /// The type of an exported column.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,8 +68,8 @@ impl ExportedTable {
             let name = column.name.clone();
             let is_object = column.kind == ColumnType::Json && !field.is_list();
             match field.kind().as_message().filter(|_| is_object).map(|it| it.full_name()) {
-                Some("google.type.Decimal") => add(name, ExportedType::Decimal, FieldPart::Decimal),
-                Some("google.type.Money") => {
+                Some(decimal::NAME) => add(name, ExportedType::Decimal, FieldPart::Decimal),
+                Some(money::NAME) => {
                     let currency = format!("{name}_currency");
                     let currency = free_name(&currency, field.number(), &mut taken);
                     add(name, ExportedType::Decimal, FieldPart::Amount);
@@ -86,19 +86,19 @@ impl ExportedTable {
         self.layout.key().filter_map(|key| self.columns.iter().find(|it| it.name == key.name))
     }
 
-    /// Returns the cells of an encoded row.
-    pub(crate) fn cells(&self, row: &[u8]) -> Result<Vec<Cell>, String> {
-        let mut fields = self.layout.cells(row)?.into_iter().peekable();
+    /// Converts the result of [`Layout::cells`].
+    pub(crate) fn convert(&self, fields: Vec<Cell>) -> Vec<Cell> {
+        let mut fields = fields.into_iter().peekable();
         let cell = |column: &ExportedColumn| match column.part {
             FieldPart::Whole => fields.next(),
-            FieldPart::Decimal => decimal(object(&fields.next()?)?),
+            FieldPart::Decimal => decimal_cell(object(&fields.next()?)?),
             // The next column has the currency of the same field.
-            FieldPart::Amount => amount(object(fields.peek()?)?),
+            FieldPart::Amount => amount_cell(object(fields.peek()?)?),
             FieldPart::Currency => {
                 Some(Cell::Text(object(&fields.next()?)?["currencyCode"].as_str()?.to_owned()))
             }
         };
-        Ok(self.columns.iter().map(cell).map(|cell| cell.unwrap_or(Cell::Null)).collect())
+        self.columns.iter().map(cell).map(|cell| cell.unwrap_or(Cell::Null)).collect()
     }
 }
 
@@ -106,19 +106,16 @@ fn object(cell: &Cell) -> Option<&Value> {
     if let Cell::Json(object) = cell { Some(object) } else { None }
 }
 
-fn decimal(object: &Value) -> Option<Cell> {
-    let text = object["value"].as_str()?;
-    let number: BigDecimal = if text.is_empty() { "0" } else { text }.parse().ok()?;
-    // The plain form of 1e999999999 would fill the memory.
-    let places = number.fractional_digit_count();
-    let whole = i64::try_from(number.digits()).ok()?.saturating_sub(places);
-    (places.max(whole) <= DECIMAL_DIGITS_MAX).then(|| Cell::Text(number.to_plain_string()))
+fn decimal_cell(object: &Value) -> Option<Cell> {
+    decimal::write(&decimal::parse(object["value"].as_str()?).ok()?).ok().map(Cell::Text)
 }
 
-fn amount(object: &Value) -> Option<Cell> {
-    let units: i128 = object["units"].as_str()?.parse().ok()?;
-    let nanos = i128::from(object["nanos"].as_i64()?);
-    let number = BigDecimal::new((units * NANOS_PER_UNIT + nanos).into(), 9).normalized();
-    let is_valid = nanos.abs() < NANOS_PER_UNIT && units * nanos >= 0;
-    is_valid.then(|| Cell::Text(number.to_plain_string()))
+fn amount_cell(object: &Value) -> Option<Cell> {
+    let money = Money {
+        // A stored amount stays visible beside a malformed currency.
+        currency_code: NO_CURRENCY.to_owned(),
+        units: object["units"].as_str()?.parse().ok()?,
+        nanos: object["nanos"].as_i64()?.try_into().ok()?,
+    };
+    decimal::write(&money.amount().ok()?).ok().map(Cell::Text)
 }

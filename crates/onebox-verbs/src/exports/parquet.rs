@@ -65,33 +65,23 @@ struct Digits {
     places: usize,
 }
 
-/// Writes the rows that `add_rows` adds, and returns their number. `add_rows` can run twice.
-pub(crate) fn write(
-    catalogue: &Catalogue,
-    out: &Path,
-    mut add_rows: impl FnMut(&mut ParquetFiles) -> Result<(), String>,
-) -> Result<u64, String> {
-    let mut files = ParquetFiles::create(catalogue, out, &[])?;
-    add_rows(&mut files)?;
-    for table in &mut files.tables {
-        table.write_group().map_err(|error| table.failure(&error))?;
-    }
-    if files.tables.iter().any(|it| it.forms != forms(&it.table, &it.digits)) {
-        let digits = Vec::from_iter(files.tables.into_iter().map(|table| table.digits));
-        drop(files.folder);
-        files = ParquetFiles::create(catalogue, out, &digits)?;
-        add_rows(&mut files)?;
-    }
-    files.finish(out)
+/// The longest decimals that an attempt has met, by table and column. Empty for the first attempt.
+#[derive(Default)]
+pub(crate) struct LongestDecimals(Vec<Vec<Digits>>);
+
+/// The result of an attempt.
+pub(crate) enum Finished {
+    Rows(u64),
+    /// Nothing is written. A second attempt with these lengths fits the same rows.
+    TooLong(LongestDecimals),
 }
 
 impl ParquetFiles {
-    /// Creates the files in a temporary directory beside `out`. `digits` is empty, or has the
-    /// longest decimals of each table.
-    fn create(
+    /// Creates the files in a temporary directory beside `out`.
+    pub(crate) fn create(
         catalogue: &Catalogue,
         out: &Path,
-        digits: &[Vec<Digits>],
+        LongestDecimals(digits): &LongestDecimals,
     ) -> Result<ParquetFiles, String> {
         let parent = out.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
         let folder = tempfile::Builder::new().prefix(".export-").tempdir_in(parent);
@@ -127,17 +117,21 @@ impl ParquetFiles {
         Ok(())
     }
 
-    /// Completes the files and names their directory. Returns the number of rows.
-    fn finish(mut self, out: &Path) -> Result<u64, String> {
+    /// Completes the files and names their directory.
+    pub(crate) fn finish(mut self, out: &Path) -> Result<Finished, String> {
         for table in &mut self.tables {
             let finished = table.write_group().and_then(|()| table.writer.finish());
             let synced = finished.and_then(|_| Ok(table.writer.inner().sync_all()?));
             synced.map_err(|error| table.failure(&error))?;
         }
+        if self.tables.iter().any(|it| it.forms != forms(&it.table, &it.digits)) {
+            let digits = self.tables.into_iter().map(|table| table.digits);
+            return Ok(Finished::TooLong(LongestDecimals(digits.collect())));
+        }
         fs::rename(self.folder.path(), out)
             .map_err(|error| format!("cannot create {}: {error}", out.display()))?;
         self.folder.disable_cleanup(true);
-        Ok(self.rows)
+        Ok(Finished::Rows(self.rows))
     }
 }
 
@@ -159,7 +153,8 @@ impl TableFile {
     }
 
     fn add(&mut self, tenant: &str, row: &[u8]) -> Result<(), String> {
-        let cells = std::iter::once(Cell::Text(tenant.to_owned())).chain(self.table.cells(row)?);
+        let cells = std::iter::once(Cell::Text(tenant.to_owned()))
+            .chain(self.table.convert(self.table.layout.cells(row)?));
         self.group.iter_mut().zip(cells).for_each(|(column, cell)| column.push(cell));
         self.group_bytes += row.len();
         if self.group[0].len() >= GROUP_ROWS_MAX || self.group_bytes >= GROUP_BYTES_MAX {

@@ -41,16 +41,17 @@ fn table(
     info: &'static TableInfo,
     rows: &TenantRows,
 ) -> Result<SqlTable, String> {
-    let layout = ExportedTable::new(catalogue.pool(), info);
+    let table = ExportedTable::new(catalogue.pool(), info);
     let mut head = Vec::new();
     // Index 0 of a table holds its rows.
     keyspace::pack_onto(&(info.id, 0_u32), &mut head);
     let own = rows.iter().filter(|(key, _)| key.starts_with(&head));
-    let decoded = own.map(|(_, row)| layout.cells(row)).collect::<Result<Vec<_>, _>>()?;
+    let decoded = own.map(|(_, row)| table.layout.cells(row).map(|cells| table.convert(cells)));
+    let decoded = decoded.collect::<Result<Vec<_>, _>>()?;
     let is_large = |cell: &Cell| matches!(cell, Cell::Unsigned(it) if i64::try_from(*it).is_err());
     let has_large = |at: usize| decoded.iter().any(|row| is_large(&row[at]));
-    let large: Vec<bool> = (0..layout.columns.len()).map(has_large).collect();
-    let columns = layout.columns.iter().zip(&large).map(|(column, large)| {
+    let large: Vec<bool> = (0..table.columns.len()).map(has_large).collect();
+    let columns = table.columns.iter().zip(&large).map(|(column, large)| {
         let is_added = column.part == FieldPart::Currency;
         let name = if is_added { &column.name } else { column.field.name() };
         (name.to_owned(), if *large { "TEXT" } else { column.kind.sqlite_name() })

@@ -224,7 +224,7 @@ impl Database for SqlDatabase {
         let (mut written, mut deleted) = (Vec::new(), Vec::new());
         for Row { tenant, key, value } in rows {
             let (list, cells) = match value {
-                Some(value) => (&mut written, exported.cells(value)?),
+                Some(value) => (&mut written, exported.convert(exported.layout.cells(value)?)),
                 None => (&mut deleted, exported.layout.key_cells(key)?),
             };
             list.push(std::iter::once(Cell::Text(tenant.to_string())).chain(cells).collect());

@@ -16,6 +16,7 @@ use prost_reflect::DynamicMessage;
 
 use super::statements::SqlDatabase;
 use super::test_server::TestServer;
+use crate::exports::parquet::{Finished, LongestDecimals, ParquetFiles};
 
 const LONG: &str = "a_name_that_is_longer_than_the_sixty_three_bytes_that_postgresql_keeps";
 const KEY: &[FieldInfo] = &[
@@ -295,7 +296,7 @@ fn parquet_has_all_types_and_bounded_row_groups() {
     // Field 5 is `raw`.
     prost::encoding::bytes::encode(5, &vec![0; GROUP_BYTES_MAX], &mut rows[1]);
     let out = folder.path().join("out");
-    assert_eq!(write_parquet(&catalogue, &out, rows.into()), Ok(3));
+    assert_eq!(write_parquet(&catalogue, &out, rows.into()), 3);
     let reader = SerializedFileReader::try_from(Path::new(&out.join("order.parquet"))).unwrap();
     assert_eq!(reader.num_row_groups(), 2);
     let first = |group| {
@@ -338,7 +339,7 @@ fn parquet_has_all_types_and_bounded_row_groups() {
     .assert_eq(&(first(0) + &first(1)));
 
     let out = folder.path().join("many");
-    write_parquet(&catalogue, &out, vec![Vec::new(); GROUP_ROWS_MAX + 1]).unwrap();
+    write_parquet(&catalogue, &out, vec![Vec::new(); GROUP_ROWS_MAX + 1]);
     let reader = SerializedFileReader::try_from(Path::new(&out.join("order.parquet"))).unwrap();
     let groups = reader.metadata().row_groups().iter().map(|group| group.num_rows() as usize);
     assert_eq!(Vec::from_iter(groups), [GROUP_ROWS_MAX, 1]);
@@ -350,7 +351,7 @@ fn parquet_has_exact_decimals_of_any_length() {
     let check = |rows: &[&str], expected: Expect| {
         let folder = tempfile::tempdir().unwrap();
         let rows = rows.iter().map(|text| row(&catalogue, "a", text).value.unwrap());
-        write_parquet(&catalogue, &folder.path().join("out"), rows.collect()).unwrap();
+        write_parquet(&catalogue, &folder.path().join("out"), rows.collect());
         assert_eq!(folder.path().read_dir().unwrap().count(), 1);
         let file = folder.path().join("out/order.parquet");
         let lines = SerializedFileReader::try_from(&*file).unwrap().into_iter().map(|row| {
@@ -427,9 +428,15 @@ impl onebox_service::Keyspace for Rows {
     }
 }
 
-fn write_parquet(catalogue: &Catalogue, out: &Path, rows: Vec<Vec<u8>>) -> Result<u64, String> {
-    let rows = Rows(rows);
-    crate::exports::parquet::write(catalogue, out, |it| {
-        it.add(&rows, ("a", TenantId(2)), &mut |_| {})
-    })
+fn write_parquet(catalogue: &Catalogue, out: &Path, rows: Vec<Vec<u8>>) -> u64 {
+    let (rows, mut longest) = (Rows(rows), LongestDecimals::default());
+    for _ in 0..2 {
+        let mut files = ParquetFiles::create(catalogue, out, &longest).unwrap();
+        files.add(&rows, ("a", TenantId(2)), &mut |_| {}).unwrap();
+        match files.finish(out).unwrap() {
+            Finished::Rows(rows) => return rows,
+            Finished::TooLong(found) => longest = found,
+        }
+    }
+    panic!("the decimals do not fit the second attempt");
 }
