@@ -184,6 +184,44 @@ fn a_staging_copy_works_without_personal_values_keys_and_outgoing_work() {
 
 #[test]
 #[ignore = "needs esbuild; run tests/all"]
+fn a_staging_copy_records_its_rows_again_despite_a_unique_index() {
+    let project = new_project("staging-again");
+    mark_names(&project);
+    let method = r#"message TouchRequest {} message TouchResponse {}
+    service Starter {
+      rpc Touch(TouchRequest) returns (TouchResponse) {
+        option (google.api.http) = { post: "/v1/touch" body: "*" };
+      }"#;
+    project.edit(PROTO, "service Starter {", method);
+    let feature = r##"import { feature } from "#onebox";
+    import { ItemAdded, Touch } from "#schema";
+    feature(Touch, (tx) => {
+      for (const { id, name } of tx.items.all().toArray()) tx.record(ItemAdded, { item: id, name });
+      return {};
+    });"##;
+    project.write("src/touch.ts", feature);
+    project.write("master", "b2xkIG9sZCBvbGQgb2xkIG9sZCBvbGQgb2xkIG9sZCA=");
+    let settings = [("ONEBOX_KEYRING", "keys"), ("ONEBOX_MASTER_KEY", "file:master")];
+    let verb = |words: &str| run(project.command(&settings).args(words.split(' '))).unwrap();
+    verb("keyring create");
+    let production = project.serve(&[], &settings);
+    for name in ["Annabel", "Balthasar"] {
+        production.connect().succeed(&add(name));
+    }
+    verb("backup --to backup --at data");
+    production.stop();
+    verb("restore --from backup --data copy --staging");
+    let copy = project.serve(&["--data", "copy"], &[]);
+    copy.connect().succeed(&add("Casimir"));
+    for _ in 0..2 {
+        copy.connect().succeed(&Request::post("/v1/touch", &json!({})));
+        assert_eq!(names(&copy), ["", "", "Casimir"]);
+    }
+    assert_eq!(copy.connect().request(&add("Casimir")).code(), "ALREADY_EXISTS");
+}
+
+#[test]
+#[ignore = "needs esbuild; run tests/all"]
 fn a_staging_copy_has_no_value_that_the_project_cannot_mark() {
     const OLD: &str = r#"message Old {
       option (onebox.table) = { id: 2 name: "old" key: ["name"] }; string name = 5;

@@ -35,6 +35,7 @@ mod successors;
 mod token;
 pub mod token_map;
 mod tree;
+mod withheld;
 
 use prost::Message;
 
@@ -128,6 +129,11 @@ impl Persons {
     #[must_use]
     pub fn is_protected(&self) -> bool {
         self.sealing.is_protected(self.keys.as_ref())
+    }
+
+    /// Returns true in a staging copy, in which the values of the original open as erased.
+    pub(crate) fn is_staging_copy(&self) -> bool {
+        self.sealing.generation > 0
     }
 
     /// Returns the token of a value. Equal values of a person have equal tokens. The empty value

@@ -14,6 +14,7 @@ use super::envelope::{Header, OpenedValue, SealedValue, is_envelope};
 use super::fields::{Leaf, PersonalFields};
 use super::handles::{Handles, PLACEHOLDER};
 use super::owners::{OMITTED, OWNERS_MAX, Owners};
+use super::withheld::WithheldReads;
 use crate::person::{self, Opened, Persons, SealError, erased_token, person_of};
 use crate::values::encoding::{Edit, Value};
 use crate::{Code, Failure, Fault, Keyspace, Refusal, Sealed, TenantId, version};
@@ -101,6 +102,7 @@ pub struct Sealer {
     pub(crate) copyable: BTreeSet<Vec<u8>>,
     /// Those of them whose stored message names another person than their owner, with that person.
     pub(crate) misplaced: BTreeSet<(Option<String>, Vec<u8>)>,
+    withheld: WithheldReads,
     keys: Option<Persons>,
 }
 
@@ -128,6 +130,7 @@ impl Sealer {
             subjects: BTreeSet::new(),
             copyable: BTreeSet::new(),
             misplaced: BTreeSet::new(),
+            withheld: WithheldReads::default(),
             keys: None,
         }
     }
@@ -281,7 +284,12 @@ impl Sealer {
     ) -> Result<Cow<'b, [u8]>, Fault> {
         let fields = self.fields;
         fields.edit_personal(name, bytes, &mut |leaf| {
-            Ok(match self.keys(space)?.open(space, leaf.value)? {
+            let keys = self.keys(space)?;
+            let opened = keys.open(space, leaf.value)?;
+            if let Some(person) = leaf.person.filter(|_| is_noted && keys.is_staging_copy()) {
+                self.withheld.note(person, leaf.field, opened != Opened::Erased);
+            }
+            Ok(match opened {
                 Opened::Value(clear) => {
                     if is_noted {
                         self.owners.note(&clear, person_of(leaf.value));
@@ -346,8 +354,9 @@ impl Sealer {
         Ok(Cow::Owned(sealed))
     }
 
-    /// Puts an erased token into each empty field of an erased person. In an index, the empty value
-    /// would collide with that of another erased person, and lookups would find it.
+    /// Puts an erased token into each empty field of an erased person, and into the copies of the
+    /// values that a staging copy lacks. In an index, the empty value would collide with that of
+    /// another person, and lookups would find it.
     fn mark_erased(
         &mut self,
         space: &dyn Keyspace,
@@ -360,7 +369,7 @@ impl Sealer {
             salt = salt.wrapping_add(1);
             let is_erased = fields.has_index
                 && !is_before(space, field.personal_since)?
-                && self.is_erased(space, Some(person))?;
+                && (self.withheld.covers(person, field) || self.is_erased(space, Some(person))?);
             Ok(is_erased.then(|| erased_token(person, salt).into_bytes()))
         })
     }
