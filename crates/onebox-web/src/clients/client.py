@@ -22,6 +22,7 @@ import weakref
 from collections import abc as _abc
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
+from decimal import Decimal as _Decimal
 from typing import Any
 from typing import Literal as _Literal
 
@@ -226,12 +227,21 @@ def _format_time(time: datetime) -> str:
     return time.astimezone(timezone.utc).isoformat()
 
 
+def _parse_decimal(message: dict[str, str]) -> _Decimal:
+    try:
+        return _Decimal(message.get("value") or 0)
+    except ArithmeticError:
+        # One malformed stored value must not hide a whole response.
+        return _Decimal("NaN")
+
+
 _TEXT = _Codec(str, "a str")
 _BOOL = _Codec((bool, int), "a bool", lambda v: v if v not in (0, 1) else bool(v))
 _ENUM = _Codec((str, int), "the name of a value")
 _INT = _Codec((numbers.Number, str), "an int", lambda v: int(_format_integer(v)))
 _LONG = _Codec((numbers.Number, str), "an int", _format_integer, int)
 _FLOAT = _Codec((numbers.Number, str), "a float", _format_float, float)
+_DECIMAL = _Codec((_Decimal, int, str), "a Decimal", lambda v: {"value": str(v)}, _parse_decimal)
 _BYTES = _Codec((bytes, bytearray, memoryview), "bytes", lambda v: base64.b64encode(v).decode(), base64.b64decode)
 _Struct = dict[str, Any]
 _STRUCT = _Codec(_abc.Mapping, "a dict", dict)

@@ -14,6 +14,9 @@ use super::model::{Api, Enum, Field, Message, Method, Shape, Type};
 use super::names::{name_service, service_class};
 use super::routes;
 
+/// A field of this message is a `decimal.Decimal`.
+const DECIMAL: &str = "google.type.Decimal";
+
 /// Returns the name and the content of the generated file.
 pub fn files(schema: &'static Schema) -> Vec<(String, String)> {
     vec![(
@@ -63,6 +66,9 @@ fn class_text(api: &Api, message: &Message) -> String {
         );
     }
     let _ = writeln!(text, "\n    _FIELDS = {}", codecs(api, message));
+    if message.descriptor.full_name() == "google.type.Money" {
+        text += &include_str!("python/money.py.in").replace("CLASS_NAME", name);
+    }
     if message.wrapped().is_some() {
         text += "\n    @classmethod\n    def decode(cls, value: Any) -> Any:\n        \
                  return super().decode({\"value\": value})\n";
@@ -78,6 +84,7 @@ fn codecs(api: &Api, message: &Message) -> String {
             Type::Timestamp => "_TIME",
             Type::Duration => "_SPAN",
             Type::Struct => "_STRUCT",
+            Type::Message { full_name, .. } if full_name == DECIMAL => "_DECIMAL",
             Type::Message { name, .. } => &format!("_message({:?})", api.names.of_type(name)),
             Type::Int64 { .. } => "_LONG",
             Type::String | Type::FieldMask => "_TEXT",
@@ -171,6 +178,7 @@ fn value_type(api: &Api, field: &Field) -> String {
         Type::Int32 { .. } | Type::Int64 { .. } => "int",
         Type::Struct => return "_Struct".to_owned(),
         Type::ListValue => return format!("{}[{}]", builtin(api, "list"), builtin(api, "object")),
+        Type::Message { full_name, .. } if full_name == DECIMAL => return "_Decimal".to_owned(),
         Type::Enum(Enum { name, .. }) | Type::Message { name, .. } => {
             return api.names.of_type(name).to_owned();
         }

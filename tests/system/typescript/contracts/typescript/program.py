@@ -1,6 +1,7 @@
 """Calls the service with the generated Python package. The argument is the URL of a node."""
 
 import sys
+from decimal import Decimal
 
 import foreign_client as foreign
 
@@ -11,6 +12,10 @@ price = foreign.CommonV1Price(net=foreign.GoogleTypeMoney(currency_code="EUR", u
 stored = client.store(int64=2, float=0.5, data=b"\xff", values=[None, 1], value={"a": None}, price=price)
 assert (stored.int64, stored.float, stored.data, stored.text) == (2, 0.5, b"\xff", None)
 assert (stored.values, stored.value, stored.price) == ([None, 1], {"a": None}, price)
+assert str(client.echo_types(decimal=Decimal("-1.10")).decimal) == "-1.10"
+refund = foreign.GoogleTypeMoney.of(Decimal("-10.05"), "EUR")
+assert (refund.units, refund.nanos, str(refund.amount)) == (-10, -50_000_000, "-10.05")
+assert price.net and str(price.net.amount) == str(2**60)
 assert client.echo_types(mask="own_price").mask == "ownPrice"
 assert client.echo_types(value="a").value == "a"
 assert client.echo_types(values=[]).values == []
