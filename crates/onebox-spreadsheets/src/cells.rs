@@ -16,7 +16,7 @@ use serde::de::IgnoredAny;
 use self::forms::Form;
 use self::lists::List;
 use super::Options;
-use super::dates::{self, Order};
+use super::dates::{self, DateStyle, Order};
 use super::dialect::Dialect;
 use super::fields::Kind;
 use super::numbers::{self, Mark};
@@ -37,6 +37,7 @@ pub(super) struct Target {
 pub(super) struct Conventions {
     pub(super) mark: Option<Mark>,
     pub(super) order: Option<Order>,
+    pub(super) first_year: Option<i16>,
     pub(super) zone: Option<TimeZone>,
     pub(super) dialect: Dialect,
     pub(super) nulls: Vec<String>,
@@ -47,15 +48,24 @@ pub(super) struct Conventions {
 
 impl Conventions {
     pub(super) fn of(options: &Options, dialect: Dialect) -> Result<Conventions, String> {
+        let first_year = |text: &str| {
+            let year = text.parse::<i16>().ok().filter(|year| (1000..=9900).contains(year));
+            year.ok_or_else(|| format!("--first-year is a year like 1930, and not {text:?}"))
+        };
         Ok(Conventions {
             mark: options.decimal.as_deref().map(Mark::named).transpose()?,
             order: options.dates.as_deref().map(Order::named).transpose()?,
+            first_year: options.first_year.as_deref().map(first_year).transpose()?,
             zone: options.time_zone.as_deref().map(dates::zone_named).transpose()?,
             dialect,
             nulls: options.null.clone(),
             reads_formats: dialect == Dialect::Xlsx && options.reads_formats(),
             as_former_run: options.as_former_run,
         })
+    }
+
+    pub(super) fn date_style(&self) -> DateStyle {
+        DateStyle { order: self.order, first_year: self.first_year }
     }
 
     pub(super) fn mark_of(&self, cell: &Cell<'_>) -> Option<Mark> {

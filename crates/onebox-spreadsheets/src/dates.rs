@@ -10,8 +10,15 @@ use jiff::tz::{Offset, TimeZone};
 
 pub(super) const MONTHS: &str =
     "january february march april may june july august september october november december";
-/// A year of two digits from this one on is in the 20th century, as in POSIX.
-const FIRST_OLD_YEAR: i16 = 69;
+/// The first year that two digits stand for, as in POSIX, if the user has accepted the doubt.
+const FIRST_YEAR_DEFAULT: i16 = 1969;
+
+/// The choices on which the meaning of a date can depend.
+#[derive(Clone, Copy)]
+pub(super) struct DateStyle {
+    pub(super) order: Option<Order>,
+    pub(super) first_year: Option<i16>,
+}
 
 /// The order of a date's parts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,13 +55,13 @@ fn offset(text: &str) -> Option<TimeZone> {
 
 pub(super) fn read(
     text: &str,
-    order: Option<Order>,
+    style: DateStyle,
     zone: Option<&TimeZone>,
 ) -> Result<Timestamp, &'static str> {
     if let Ok(time) = text.parse() {
         return Ok(time);
     }
-    let (written, date) = read_date(text, order)?;
+    let (written, date) = read_date(text, style)?;
     let zone = written.zone.as_ref().or(zone);
     let Some(time) = written.time else {
         let midnight = date.to_zoned_datetime(zone.cloned().unwrap_or(TimeZone::UTC));
@@ -68,11 +75,11 @@ pub(super) fn read(
 /// Databases use these days for "never".
 pub(super) fn end_of_calendar(
     text: &str,
-    order: Option<Order>,
+    style: DateStyle,
     zone: Option<&TimeZone>,
 ) -> Option<String> {
     let (written, date) =
-        read_date(text, order).ok().filter(|it| it.1.year() == Date::MAX.year())?;
+        read_date(text, style).ok().filter(|it| it.1.year() == Date::MAX.year())?;
     let zone = written.zone.as_ref().or(zone);
     let offset = zone.map_or(Offset::UTC, |zone| zone.to_offset(Timestamp::MAX));
     let time = written.time.unwrap_or_default();
@@ -81,15 +88,16 @@ pub(super) fn end_of_calendar(
 }
 
 /// Reads a date without a time of day, or at midnight.
-pub(super) fn read_day(text: &str, order: Option<Order>) -> Result<Date, &'static str> {
-    let (written, date) = read_date(text, order)?;
+pub(super) fn read_day(text: &str, style: DateStyle) -> Result<Date, &'static str> {
+    let (written, date) = read_date(text, style)?;
     let is_midnight = written.time.is_none_or(|time| time == Time::MIN);
     is_midnight.then_some(date).ok_or("has a time of day, but the field is a date")
 }
 
-fn read_date(text: &str, order: Option<Order>) -> Result<(Written<'_>, Date), &'static str> {
+fn read_date(text: &str, style: DateStyle) -> Result<(Written<'_>, Date), &'static str> {
     let written = Written::parse(text).ok_or("is no time like 2026-12-24 18:00")?;
-    let date = match order {
+    let written = Written { first_year: style.first_year.unwrap_or(written.first_year), ..written };
+    let date = match style.order {
         Some(order) => written.date(order).ok_or("is no date in the order of --dates")?,
         None if written.is_ambiguous() => return Err("is ambiguous without --dates"),
         None => written.readings().next().ok_or("is no day of the calendar")?.1,
@@ -102,6 +110,8 @@ pub(super) struct Written<'t> {
     parts: [&'t str; 3],
     /// No country writes the month first with dots.
     has_dots: bool,
+    /// The first year that two digits stand for.
+    first_year: i16,
     time: Option<Time>,
     zone: Option<TimeZone>,
 }
@@ -122,7 +132,16 @@ impl<'t> Written<'t> {
             }
             _ => date.split(['-', '/', '.', ',', ' ']).filter(|part| !part.is_empty()).collect(),
         };
-        Some(Written { parts: parts.try_into().ok()?, has_dots: date.contains('.'), time, zone })
+        let parts = parts.try_into().ok()?;
+        let first_year = FIRST_YEAR_DEFAULT;
+        Some(Written { parts, has_dots: date.contains('.'), first_year, time, zone })
+    }
+
+    /// Returns true for a date whose year has two digits.
+    pub(super) fn lacks_century(&self) -> bool {
+        let has_year = |part: &&str| part.len() == 4 && month_named(part).is_none();
+        !self.parts.iter().any(has_year)
+            && [Order::Dmy, Order::Mdy, Order::Ymd].iter().any(|it| self.date(*it).is_some())
     }
 
     pub(super) fn lacks_zone(&self) -> bool {
@@ -163,8 +182,7 @@ impl<'t> Written<'t> {
         };
         let year = match (year.len(), year.parse().ok()?) {
             (4, year) => year,
-            (2, year @ FIRST_OLD_YEAR..) => 1900 + year,
-            (2, year) => 2000 + year,
+            (2, year) => self.first_year + i16::rem_euclid(year - self.first_year, 100),
             _ => return None,
         };
         Date::new(year, month.parse().ok().or_else(|| month_named(month))?, day.parse().ok()?).ok()

@@ -3,6 +3,7 @@
 //! Invariant: a stray quote never joins two rows or changes a cell unnoticed.
 
 mod header;
+mod hidden;
 mod joined;
 mod layout;
 
@@ -11,13 +12,15 @@ use std::fs::File;
 use std::io::{BufReader, Seek, SeekFrom};
 
 use self::header::{Header, find_header, given_header, title_of};
+use self::hidden::HiddenRows;
 use self::joined::HeaderSurvey;
 use self::layout::Layout;
 use super::decisions::Findings;
 use super::dialect::Dialect;
-use super::options::{Headers, Named};
+use super::guards::unguarded;
+use super::options::{Headers, Hidden, Named};
 use super::records::{Found, Records, Returns, Syntax, lines_of};
-use super::rejected::IMPORT_COLUMN;
+use super::rejected::{IMPORT_COLUMN, is_own_column, remove_guards};
 use super::rows::{Quoting, Row};
 use super::source::Text;
 use super::{COLUMNS_MAX, Options, temporary_file_error};
@@ -37,10 +40,15 @@ pub(super) struct Delimited {
     layout: Option<Layout>,
     /// Spaces surround names in the header, so those around cells are no content either.
     is_padded: bool,
+    /// The file has rejected rows, with an apostrophe before each formula.
+    has_guards: bool,
     /// Rows have the numbers of a sheet, and lack their last empty cells.
     is_sheet: bool,
     /// The number of columns in the current header, up to the last one with a name.
     width: usize,
+    /// The number of columns up to the last one that an option selects by its number.
+    numbered_width: usize,
+    hidden: HiddenRows,
     row: Row,
 }
 
@@ -79,11 +87,22 @@ impl Delimited {
         if is_sheet {
             header.lines = rows_above(head, &header)?;
         }
-        let columns = Vec::from_iter(header.cells.iter().map(|name| unpadded(name).into_owned()));
+        let mut columns =
+            Vec::from_iter(header.cells.iter().map(|name| unpadded(name).into_owned()));
+        let has_guards = columns.iter().any(|name| name == IMPORT_COLUMN);
+        if has_guards {
+            columns = columns.iter().map(|name| unguarded(name).to_owned()).collect();
+        }
         let is_padded = header.bytes > 0
             && !named.is_database()
             && header.cells.iter().any(|name| name.trim() != name && !name.trim().is_empty());
+        let numbered = numbered_widths(&columns, options);
         let mut rows = Delimited {
+            numbered_width: 0,
+            hidden: HiddenRows::new(
+                &text.hidden_rows,
+                options.hidden.as_deref().map(Hidden::named).transpose()?,
+            ),
             width: columns.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1),
             columns,
             separator: header.syntax.separator,
@@ -94,11 +113,17 @@ impl Delimited {
             survey,
             layout: (choice == Some(Headers::Each)).then(Layout::default),
             is_padded,
+            has_guards,
             is_sheet,
             row: Row::default(),
         };
         rows.rewind()?;
+        rows.add_unnamed_columns(&numbered);
         while rows.records.read(&mut rows.row)? == Found::Row {
+            rows.add_unnamed_columns(&numbered);
+            if !rows.is_filler() {
+                rows.hidden.add(rows.records.row_ends);
+            }
             rows.examine(is_known);
             if rows.layout.as_ref().is_some_and(|layout| layout.columns.len() > COLUMNS_MAX) {
                 return Err(too_many_columns());
@@ -113,7 +138,7 @@ impl Delimited {
 
     /// Adds the findings about titles and headers. Returns the number of skipped lines.
     pub(super) fn report(&self, findings: &mut Findings) -> u64 {
-        self.survey.report(findings)
+        self.survey.report(findings) + self.hidden.report(findings)
     }
 
     /// Returns the last line of the header; 0 without a header.
@@ -141,7 +166,10 @@ impl Delimited {
                 }
                 Found::Row => {}
             }
-            if !self.follow_header() && !self.is_filler() {
+            if !self.follow_header()
+                && !self.is_filler()
+                && !self.hidden.skips(self.records.row_ends)
+            {
                 break;
             }
         }
@@ -153,10 +181,23 @@ impl Delimited {
         if self.is_padded {
             self.row.cells = self.row.cells.iter().map(unpadded).collect();
         }
+        if self.has_guards {
+            remove_guards(&mut self.row);
+        }
         if let Some(layout) = &self.layout {
             layout.arrange(&mut self.row, self.dialect);
         }
         Ok(Some(&self.row))
+    }
+
+    /// Adds the columns after the last name that an option selects, if the header or the current
+    /// row has them. Joined files have only the columns of their names.
+    fn add_unnamed_columns(&mut self, numbered: &[usize]) {
+        let count = self.row.cells.len().max(self.columns.len());
+        for width in numbered.iter().filter(|it| **it <= count && self.layout.is_none()) {
+            self.numbered_width = self.numbered_width.max(*width);
+            self.columns.resize(self.columns.len().max(*width), String::new());
+        }
     }
 
     /// Checks whether the current row is a header.
@@ -185,7 +226,7 @@ impl Delimited {
             last.zip(names.next()).is_some_and(|(cell, name)| cell.ends_with(name))
                 && surplus().eq(names)
         };
-        self.row.cells.len() > self.width
+        self.row.cells.len() > self.width.max(self.numbered_width)
             && surplus().any(|cell| !cell.is_empty())
             && (self.layout.is_some() || !is_same())
     }
@@ -220,10 +261,28 @@ impl Delimited {
         }
         let count = cells.len();
         let width = self.width;
-        let fits = count == width
-            || (count > width && cells.iter().skip(width).all(|it| it.trim().is_empty()));
-        (!fits).then(|| format!("the row has {count} cells, and the header has {width}"))
+        let mut later = cells.iter().enumerate().skip(width.max(self.numbered_width));
+        let surplus = later.find(|(_, cell)| !cell.trim().is_empty()).map(|(column, _)| column);
+        if count >= width && surplus.is_none() {
+            return None;
+        }
+        let advice = surplus.filter(|_| self.layout.is_none()).map(|column| {
+            let number = column + 1 - self.columns.iter().filter(|it| is_own_column(it)).count();
+            format!(
+                "; if column {number} has no name, use --map {number}=FIELD or --ignore {number}"
+            )
+        });
+        let advice = advice.unwrap_or_default();
+        Some(format!("the row has {count} cells, and the header has {width}{advice}"))
     }
+}
+
+/// Returns the width that a row needs for each option with the number of a column.
+fn numbered_widths(columns: &[String], options: &Options) -> Vec<usize> {
+    let own = columns.iter().filter(|name| is_own_column(name)).count();
+    let names = options.map.iter().map(|it| &it.0).chain(&options.ignore).chain(&options.key);
+    let numbers = names.filter(|it| !columns.contains(it)).filter_map(|it| it.parse().ok());
+    numbers.filter(|number| *number <= COLUMNS_MAX).map(|number: usize| number + own).collect()
 }
 
 fn too_many_columns() -> String {

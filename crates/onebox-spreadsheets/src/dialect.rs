@@ -5,11 +5,9 @@
 
 use std::borrow::Cow;
 
+use super::guards::{guarded_text, unguarded};
 use super::numbers::Mark;
 use super::options::Named;
-
-/// The characters with which a formula can begin, also in their wide forms.
-const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {
@@ -106,7 +104,7 @@ impl Dialect {
 
     pub(super) fn decode(self, cell: &str) -> Cow<'_, str> {
         match self {
-            Dialect::Onebox => guarded_formula(cell).unwrap_or(cell).into(),
+            Dialect::Onebox => unguarded(cell).into(),
             Dialect::Spreadsheet => guarded_text(cell).unwrap_or(cell).into(),
             _ if self.has_escapes() && cell.contains('\\') => self.unescaped(cell).into(),
             _ => cell.into(),
@@ -147,20 +145,4 @@ fn numeric_escape(text: &[u8], prefix: usize, radix: u32) -> (u8, usize) {
     digits.fold((0, prefix), |(byte, length), digit| {
         ((u32::from(byte) * radix + digit) as u8, length + 1)
     })
-}
-
-/// Returns the text after an apostrophe that keeps a spreadsheet from running it.
-pub(super) fn guarded_formula(cell: &str) -> Option<&str> {
-    cell.strip_prefix('\'').filter(|text| {
-        let visible = text.trim_start_matches(|it: char| it.is_whitespace() || it.is_control());
-        visible.starts_with(FORMULA_STARTS)
-    })
-}
-
-/// Also returns the text in `'007` and `="007"`, which keep a spreadsheet from reading a number.
-pub(super) fn guarded_text(cell: &str) -> Option<&str> {
-    let is_number = |text: &&str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
-    guarded_formula(cell)
-        .or_else(|| cell.strip_prefix('\'').filter(is_number))
-        .or_else(|| cell.strip_prefix("=\"")?.strip_suffix('"').filter(|it| !it.contains('"')))
 }

@@ -4,9 +4,10 @@
 
 use super::cells::displayed::{self, Displayed};
 use super::cells::forms::Form;
-use super::cells::{self, Conventions, Target, amounts, lists, words};
-use super::dialect::{Dialect, guarded_text};
+use super::cells::{self, Conventions, Target, amounts, lists, times, words};
+use super::dialect::Dialect;
 use super::fields::Kind;
+use super::guards::guarded_text;
 use super::numbers::{LOST_DIGITS, is_plain};
 use super::rows::{Cell, Quoting, Row};
 use super::shown;
@@ -191,6 +192,12 @@ impl Input {
         match &self.target.kind {
             Kind::Enum(names) if words::is_name_and_other_number(names, text) => {
                 Err("is the name of a value that has another number; write the whole name")
+            }
+            Kind::Time | Kind::Date(_)
+                if conventions.first_year.is_none()
+                    && times::lacks_century(&Cell::Text(text.into()), None) =>
+            {
+                Err("has no century; write the year with four digits")
             }
             _ if lists::may_join_numbers(text, &self.target, conventions) => {
                 Err("is one number or several; write a list like [128, 256]")

@@ -81,6 +81,7 @@ fn unused_flag(options: &Options, rows: &Rows) -> Option<&'static str> {
     let flags = [
         ("--headers", options.headers.is_some() && rows.separator().is_none()),
         ("--formats", options.formats.is_some() && !is_sheet),
+        ("--hidden", options.hidden.is_some() && !is_sheet),
         ("--formulas", options.formulas.is_some() && !is_sheet),
     ];
     // The file may have been saved in another format since a former run.

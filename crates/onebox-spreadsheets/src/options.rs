@@ -23,6 +23,8 @@ pub struct Options {
     pub decimal: Option<String>,
     /// `dmy`, `mdy` or `ymd`.
     pub dates: Option<String>,
+    /// The first of the hundred years that two digits stand for.
+    pub first_year: Option<String>,
     /// The zone of times that state none.
     pub time_zone: Option<String>,
     /// The program that wrote the file, such as `postgres`.
@@ -47,6 +49,10 @@ pub struct Options {
     pub formats: Option<String>,
     /// `saved` accepts the results in a workbook that was saved without a calculation.
     pub formulas: Option<String>,
+    /// `skip` or `keep`, for the rows that a sheet hides.
+    pub hidden: Option<String>,
+    /// `all` in the reading of a sheet with leading zeros that release 0.4.0 has omitted.
+    pub zeros: Option<String>,
     /// Repeats the reading of an earlier run, to find its marks. A missing option then has the
     /// default of release 0.3.0, also where a new run stops.
     pub as_former_run: bool,
@@ -79,6 +85,9 @@ impl Options {
             "--headers" => fill(&mut self.headers),
             "--formats" => fill(&mut self.formats),
             "--formulas" => fill(&mut self.formulas),
+            "--first-year" => fill(&mut self.first_year),
+            "--hidden" => fill(&mut self.hidden),
+            "--zeros" => fill(&mut self.zeros),
             "--columns" => self.columns.extend(value.split(',').map(str::to_owned)),
             "--ignore" => self.ignore.push(value.to_owned()),
             "--null" => self.null.push(value.to_owned()),
@@ -92,6 +101,11 @@ impl Options {
             _ => return Err(format!("the option {flag:?} is unknown")),
         }
         Ok(())
+    }
+
+    #[cfg(feature = "xlsx")]
+    pub(super) fn adds_all_zeros(&self) -> bool {
+        self.zeros.is_some() || !self.as_former_run
     }
 
     pub(super) fn reads_formats(&self) -> bool {
@@ -133,6 +147,18 @@ impl Named for Headers {
     const FLAG: &'static str = "--headers";
     const NAMES: &'static [(&'static str, Headers)] =
         &[("each", Headers::Each), ("one", Headers::One)];
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Hidden {
+    Skip,
+    Keep,
+}
+
+impl Named for Hidden {
+    const FLAG: &'static str = "--hidden";
+    const NAMES: &'static [(&'static str, Hidden)] =
+        &[("skip", Hidden::Skip), ("keep", Hidden::Keep)];
 }
 
 #[derive(Clone, Copy, PartialEq)]

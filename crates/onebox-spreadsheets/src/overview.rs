@@ -57,7 +57,7 @@ pub(super) fn lines(table: &mut Table, values: &[u64]) -> Result<Vec<String>, St
 
 fn headline(table: &Table) -> String {
     let format = table.rows.separator().map_or("JSON Lines", |_| table.rows.dialect().name());
-    let has_own_place = ["--columns", "--map", "--set", "--ignore", "--dialect"];
+    let has_own_place = ["--columns", "--map", "--set", "--ignore", "--dialect", "--zeros"];
     let mut line = format!("reading {} as {format}, with", rows(table.row_count));
     for (flag, value) in table.reading.iter().filter(|it| !has_own_place.contains(&&it.0[..])) {
         let is_plain = value.chars().all(|it| it.is_alphanumeric() || "=-+/:,".contains(it));

@@ -33,6 +33,9 @@ pub(super) fn choices(
     // The default is stated, too, because a reading without the flag is one of release 0.3.0.
     let default = conventions.reads_formats.then_some("read");
     all.extend(options.formats.as_deref().or(default).map(|it| ("--formats", it.to_lowercase())));
+    all.extend(text.has_new_zeros.then(|| ("--zeros", "all".to_owned())));
+    all.extend(options.hidden.iter().map(|choice| ("--hidden", choice.to_lowercase())));
+    all.extend(conventions.first_year.map(|year| ("--first-year", year.to_string())));
     all.extend(options.footer.iter().map(|count| ("--footer", count.clone())));
     all.extend((!options.columns.is_empty()).then(|| ("--columns", options.columns.join(","))));
     // Names stay as written: without punctuation, `Tax %` and `1,2` would select other columns.

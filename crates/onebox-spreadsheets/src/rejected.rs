@@ -1,8 +1,9 @@
 //! Encodes rejected rows in the format of their file, after four columns of their own.
 //!
 //! Invariant: the result can be imported with the same options, as a part of the same import. The
-//! cells of the user stay as they were. Each reason ends with the choices that were detected or
-//! answered, because the rejected rows alone may not prove them.
+//! cells of the user stay as they were, except for an apostrophe before a formula, which the import
+//! of the result removes. Each reason ends with the choices that were detected or answered, because
+//! the rejected rows alone may not prove them.
 
 use std::borrow::Cow;
 
@@ -12,6 +13,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 use super::Table;
 use super::cells::write_string;
 use super::dialect::Dialect;
+use super::guards::{guarded, unguarded};
 use super::records::quoted;
 use super::rows::{Quoting, Row, Rows};
 
@@ -23,8 +25,8 @@ pub(super) const IMPORT_PREFIX: &str = "name:";
 /// Begins the choices at the end of a reason.
 const CHOICES_PREFIX: &str = " [read with ";
 /// The flags that a file of rejected rows can add to the options.
-const CHOICE_FLAGS: &str = "--currency --dates --decimal --dialect --formats --ignore --list \
-                            --null --read-as --scale --time-zone";
+const CHOICE_FLAGS: &str = "--currency --dates --decimal --dialect --first-year --formats \
+                            --ignore --list --null --read-as --scale --time-zone";
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'=').remove(b'-').remove(b'/').remove(b'_');
 
 pub(super) fn is_own_column(name: &str) -> bool {
@@ -112,7 +114,7 @@ impl RejectedRows {
             BYTE_ORDER_MARK,
             &record(
                 separator,
-                OWN_COLUMNS.into_iter().chain(names).map(|it| csv_cell(it, separator)),
+                OWN_COLUMNS.into_iter().chain(names).map(|it| csv_cell(guarded(it), separator)),
             ),
         ]
         .concat()
@@ -129,13 +131,14 @@ impl RejectedRows {
         if let Some(separator) = self.separator {
             let own = [&line, &without_formulas(reason), &self.import, identity];
             let cells = cells.map(|(column, cell)| match row.quoting(column) {
-                Quoting::Stray => cell.into(),
-                Quoting::Quoted if self.keeps_quotes => quoted(cell).into(),
-                Quoting::Quoted | Quoting::None => csv_cell(cell, separator),
+                Quoting::Stray => inside_quotes(cell, guarded).into(),
+                Quoting::Quoted if self.keeps_quotes => quoted(&guarded(cell)).into(),
+                _ if is_negative_number(cell) => csv_cell(cell.into(), separator),
+                Quoting::Quoted | Quoting::None => csv_cell(guarded(cell), separator),
             });
             return record(
                 separator,
-                own.into_iter().map(|it| csv_cell(it, separator)).chain(cells),
+                own.into_iter().map(|it| csv_cell(it.into(), separator)).chain(cells),
             );
         }
         let mut json = format!("{{\"{}\":", OWN_COLUMNS[0]);
@@ -164,19 +167,36 @@ fn record<'c>(separator: u8, cells: impl Iterator<Item = Cow<'c, str>>) -> Vec<u
     (Vec::from_iter(cells).join(&char::from(separator).to_string()[..]) + "\n").into()
 }
 
-fn csv_cell(text: &str, separator: u8) -> Cow<'_, str> {
+fn csv_cell(text: Cow<'_, str>, separator: u8) -> Cow<'_, str> {
     let needs_quotes = text.contains([char::from(separator), '"', '\n', '\r']);
-    if needs_quotes { quoted(text).into() } else { text.into() }
+    if needs_quotes { quoted(&text).into() } else { text }
+}
+
+fn is_negative_number(cell: &str) -> bool {
+    let is_digits = |text: &str| text.bytes().all(|it| it.is_ascii_digit() || b".,".contains(&it));
+    cell.strip_prefix('-').is_some_and(is_digits)
+}
+
+/// Removes the apostrophes that [`RejectedRows::encode`] has added.
+pub(super) fn remove_guards(row: &mut Row) {
+    let cells = row.cells.iter().enumerate().map(|(column, cell)| match row.quoting(column) {
+        Quoting::Stray => inside_quotes(cell, |text| unguarded(text).into()),
+        Quoting::Quoted | Quoting::None => unguarded(cell).to_owned(),
+    });
+    row.cells = cells.collect();
+}
+
+/// Changes a cell after its first quotes, which a spreadsheet removes.
+fn inside_quotes<'c>(cell: &'c str, change: impl Fn(&'c str) -> Cow<'c, str>) -> String {
+    let text = cell.trim_start_matches('"');
+    [&cell[..cell.len() - text.len()], &change(text)].concat()
 }
 
 /// A refusal can contain stored text. A spreadsheet must not run it as a formula, even if it splits
 /// the line at another separator than that of the file.
 fn without_formulas(reason: &str) -> String {
-    let guarded = reason.split_inclusive([',', ';', '\t', '\r', '\n']).flat_map(|part| {
-        let is_formula = part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@']);
-        [if is_formula { "'" } else { "" }, part]
-    });
-    guarded.collect()
+    let parts = reason.split_inclusive([',', ';', '\t', '\r', '\n']);
+    parts.map(|part| inside_quotes(part, guarded)).collect()
 }
 
 #[cfg(test)]

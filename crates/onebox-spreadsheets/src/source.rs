@@ -7,6 +7,8 @@
 mod calculation;
 mod formulas;
 #[cfg(feature = "xlsx")]
+mod hidden_rows;
+#[cfg(feature = "xlsx")]
 mod locales;
 #[cfg(feature = "xlsx")]
 mod number_formats;
@@ -36,6 +38,17 @@ pub(super) struct Text {
     pub(super) sheet: Option<String>,
     /// Each [`Formula`] of the sheet, if the workbook was saved without a calculation.
     pub(super) formulas: Option<File>,
+    /// True for each row that the sheet hides, by its number.
+    pub(super) hidden_rows: Vec<bool>,
+    /// A number has leading zeros that release 0.4.0 has omitted.
+    pub(super) has_new_zeros: bool,
+}
+
+impl Text {
+    fn plain(file: File, encoding: &'static Encoding) -> Text {
+        let hidden_rows = Vec::new();
+        Text { file, encoding, sheet: None, formulas: None, hidden_rows, has_new_zeros: false }
+    }
 }
 
 pub(super) fn copy_as_utf8(
@@ -71,7 +84,7 @@ fn copy_text(input: impl BufRead, encoding: &'static Encoding) -> io::Result<Tex
     let mut file = copy(&mut text)?;
     file.write_all(b"\n\n")?;
     file.rewind()?;
-    Ok(Text { file, encoding: text.encoding(), sheet: None, formulas: None })
+    Ok(Text::plain(file, text.encoding()))
 }
 
 fn copy(input: &mut impl Read) -> io::Result<File> {

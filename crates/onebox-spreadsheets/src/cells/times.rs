@@ -49,13 +49,13 @@ pub(super) fn time(
     let Rewritten { text, zone } = rewrite(cell, form)?;
     let own = zone.map(|name| zone_of(name, &text, conventions)).transpose()?;
     let zone = own.as_ref().or(conventions.zone.as_ref());
-    match dates::read(&text, conventions.order, zone) {
+    match dates::read(&text, conventions.date_style(), zone) {
         Ok(time) => Ok(time.to_string()),
         // The parser of requests decides about the rest of RFC 3339, such as ten decimal places.
         Err(_) if text.get(10..11) == Some("T") && Written::parse(&text).is_none() => {
             Ok(cell.text().trim().to_owned())
         }
-        Err(cause) => dates::end_of_calendar(&text, conventions.order, zone).ok_or(cause),
+        Err(cause) => dates::end_of_calendar(&text, conventions.date_style(), zone).ok_or(cause),
     }
 }
 
@@ -64,7 +64,7 @@ pub(super) fn date(
     form: Option<Form>,
     conventions: &Conventions,
 ) -> Result<String, &'static str> {
-    let date = dates::read_day(&rewrite(cell, form)?.text, conventions.order)?;
+    let date = dates::read_day(&rewrite(cell, form)?.text, conventions.date_style())?;
     Ok(format!(r#"{{"year":{},"month":{},"day":{}}}"#, date.year(), date.month(), date.day()))
 }
 
@@ -102,6 +102,12 @@ pub(crate) fn unix_unit(text: &str) -> Option<Form> {
     let digits = text.split(['.', ',']).next()?;
     let places = 19_usize.checked_sub(digits.len()).filter(|it| [0, 3, 6, 9].contains(it))?;
     ("10".."19").contains(&digits).then_some(Form::Units(places))
+}
+
+/// Returns true for a date whose year has two digits.
+pub(crate) fn lacks_century(cell: &Cell<'_>, form: Option<Form>) -> bool {
+    rewrite(cell, form)
+        .is_ok_and(|it| Written::parse(&it.text).is_some_and(|it| it.lacks_century()))
 }
 
 fn is_date(text: &str) -> bool {
@@ -169,7 +175,7 @@ fn zone_of(name: &str, text: &str, conventions: &Conventions) -> Result<TimeZone
         return TimeZone::get(name).map_err(|_| "has an unknown time zone");
     }
     let zone = conventions.zone.as_ref().ok_or("needs --time-zone")?;
-    let near = dates::read(text, conventions.order, Some(&TimeZone::UTC))?;
+    let near = dates::read(text, conventions.date_style(), Some(&TimeZone::UTC))?;
     let days = [-24, 24].map(|hours| near.checked_add(SignedDuration::from_hours(hours)));
     let mut offsets = days.into_iter().flatten().map(|time| zone.to_offset_info(time));
     let found = offsets.find(|offset| offset.abbreviation() == name);

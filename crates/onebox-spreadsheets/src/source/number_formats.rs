@@ -1,7 +1,9 @@
-//! Finds the signs that a number format displays: a currency, a percent sign, the side of an
-//! account, or another word. ECMA-376, part 1, sections 18.8.30 and 18.8.31 define the codes.
+//! Finds the signs that a number format displays: leading zeros, a currency, a percent sign, the
+//! side of an account, or another word. ECMA-376, part 1, sections 18.8.30 and 18.8.31 define the
+//! codes.
 
 use super::locales;
+use super::sheet_cells::EXACT_END;
 use crate::cells::amounts::{code_of, is_currency};
 use crate::cells::displayed::{LITERAL_PERCENT, LOCAL_MARK, LOCALE_MARK, SIGN_MARK, WORD_MARK};
 
@@ -16,6 +18,8 @@ struct Section {
     locale: Option<String>,
     /// The text around the digits.
     literals: String,
+    /// The characters outside of quotes, escapes and brackets.
+    pattern: String,
     is_percent: bool,
     is_for_text: bool,
 }
@@ -46,6 +50,19 @@ pub(super) fn suffix(value: f64, code: &str, id: Option<u32>) -> Option<String> 
     let word = section.unknown_word().filter(|_| value != 0.0);
     signs.extend(word.map(|word| format!("{WORD_MARK}{word}")));
     (!signs.is_empty()).then(|| format!(" [{}]", signs.join(" ")))
+}
+
+/// Returns the digits to which a format pads a whole number: 9 for `00000\-0000`.
+pub(super) fn digits_min(value: f64, code: &str) -> usize {
+    if !code.contains('0') || value.fract() != 0.0 || !(0.0..EXACT_END).contains(&value) {
+        return 0;
+    }
+    let mut sections = sections(code, value);
+    sections.retain(|section| !section.is_for_text);
+    let is_plain = |it: &&Section| !it.is_percent && !it.pattern.contains(['/', 'E', 'e']);
+    let Some(section) = select(&sections, value).filter(is_plain) else { return 0 };
+    let whole = section.pattern.chars().take_while(|it| *it != '.');
+    whole.skip_while(|it| *it != '0').filter(|it| "0#?".contains(*it)).count()
 }
 
 fn side_of(value: f64, section: &Section, sections: &[Section]) -> Option<String> {
@@ -87,7 +104,10 @@ fn sections(code: &str, value: f64) -> Vec<Section> {
             }
             '%' => section.is_percent = true,
             '@' => section.is_for_text = true,
-            _ => section.literals.push(letter),
+            _ => {
+                section.literals.push(letter);
+                section.pattern.push(letter);
+            }
         }
     }
     all.push(section);

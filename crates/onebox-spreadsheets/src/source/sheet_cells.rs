@@ -5,7 +5,7 @@ use calamine::{DataRef, ExcelDateTime};
 use crate::records::quoted;
 
 /// From this size on, a spreadsheet rounds whole numbers.
-const EXACT_END: f64 = 1e15;
+pub(super) const EXACT_END: f64 = 1e15;
 /// The serial number of the day after the year 9999.
 const SERIAL_END: f64 = 2_958_466.0;
 const DAY_MILLIS: f64 = 86_400_000.0;

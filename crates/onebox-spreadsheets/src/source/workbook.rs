@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
 use super::calculation::Calculation;
-use super::{CHUNK_BYTES, Formula, Text, number_formats, sheet_cells};
+use super::{CHUNK_BYTES, Formula, Text, hidden_rows, number_formats, sheet_cells};
 use crate::decisions::{Decisions, Doubt};
 use crate::{COLUMNS_MAX, Options, ROW_BYTES_MAX, listed, shown, temporary_file_error};
 
@@ -18,7 +18,7 @@ const SHARED_BYTES_MAX: u64 = 128 << 20;
 /// The unpacked size of a workbook, and the size of the copy of its sheet.
 const WORKBOOK_BYTES_MAX: u64 = 2 << 30;
 /// The rows of a sheet, as in Excel.
-const SHEET_ROWS_MAX: u32 = 1 << 20;
+pub(super) const SHEET_ROWS_MAX: u32 = 1 << 20;
 
 type Workbook<'f> = Xlsx<BufReader<&'f File>>;
 
@@ -35,7 +35,7 @@ pub(super) fn copy_sheet(raw: &File, decisions: &mut Decisions<'_>) -> Result<Te
                 u64::from(range.start.0) + 1
             ));
         }
-        Ok(text)
+        Ok(Text { hidden_rows: hidden_rows::of_sheet(raw, &sheet).map_err(unreadable)?, ..text })
     };
     // Arithmetic in calamine can overflow on a damaged file.
     catch_unwind(AssertUnwindSafe(copy)).unwrap_or_else(|_| Err(unreadable("it is damaged")))
@@ -132,6 +132,7 @@ fn copy_cells(
     let mut last = None;
     let mut bytes = 0;
     let mut has_empty_cells = false;
+    let mut has_new_zeros = false;
     while let Some((cell, style)) = cells.next_cell_with_style_id().map_err(unreadable)? {
         if *cell.get_value() == DataRef::Empty {
             has_empty_cells = true;
@@ -144,9 +145,18 @@ fn copy_cells(
         let (last_row, last_column) = last.replace((row, column)).unwrap_or_default();
         let commas = if row == last_row { column - last_column } else { column };
         let format = cells.styles().get(style).and_then(|it| it.number_format.as_ref());
-        let mut text = "\n".repeat((row - last_row) as usize)
-            + &",".repeat(commas as usize)
-            + &sheet_cells::text_of(cell.get_value(), format.map_or("", |it| &it.format_code));
+        let code = format.map_or("", |it| &it.format_code);
+        let mut value = sheet_cells::text_of(cell.get_value(), code);
+        if let DataRef::Float(number) = cell.get_value()
+            && options.adds_all_zeros()
+        {
+            let digits = value.find('.').unwrap_or(value.len());
+            let zeros = number_formats::digits_min(*number, code).saturating_sub(digits);
+            value.insert_str(0, &"0".repeat(zeros));
+            has_new_zeros |= zeros > 0;
+        }
+        let mut text =
+            "\n".repeat((row - last_row) as usize) + &",".repeat(commas as usize) + &value;
         if let (DataRef::Float(value), Some(format)) = (cell.get_value(), format)
             && options.reads_formats()
         {
@@ -164,7 +174,8 @@ fn copy_cells(
     let formulas = formulas.transpose()?.filter(|_| is_pending);
     copy.write_all(b"\n\n").map_err(temporary_file_error)?;
     let file = copy.into_inner().map_err(temporary_file_error)?;
-    Ok(Text { file, encoding: encoding_rs::UTF_8, sheet: Some(sheet.to_owned()), formulas })
+    let sheet = Some(sheet.to_owned());
+    Ok(Text { sheet, formulas, has_new_zeros, ..Text::plain(file, encoding_rs::UTF_8) })
 }
 
 /// Libraries write formulas without their results, which would look like empty cells or zeros.

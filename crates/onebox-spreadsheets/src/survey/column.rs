@@ -202,7 +202,12 @@ impl<'s> ColumnSurvey<'s> {
                 self.see_if(is_name, Sign::NumberOrName, place);
             }
             Kind::Time | Kind::Date(_) => match times::rewrite(cell, target.form) {
-                Ok(time) => locale.add_time(&time.text, time.zone, place),
+                Ok(time) => {
+                    locale.add_time(&time.text, time.zone, place);
+                    let is_short =
+                        self.given.first_year.is_none() && times::lacks_century(cell, target.form);
+                    self.see_if(is_short, Sign::ShortYear, place);
+                }
                 Err(_) if target.form.is_none() => {
                     let unit = times::unix_unit(text);
                     self.unit = self.unit.or(unit);

@@ -36,6 +36,8 @@ pub(super) enum Sign {
     /// The number format has `DR` or `CR`.
     FormatSide,
     Rounded,
+    /// The year has two digits.
+    ShortYear,
     NumberAsTime,
     UnixTime,
     OtherBytes,
@@ -129,6 +131,11 @@ impl Sign {
                 "is a debit or a credit, but is read without its side",
                 "--read-as",
                 "debit-negative or credit-negative",
+            ),
+            Sign::ShortYear => general(
+                "has no century, and is read as a year from 1969 to 2068",
+                "--first-year",
+                "with the earliest possible year, like 1930 for the years 1930 to 2029",
             ),
             Sign::NumberAsTime => doubt(
                 "is a number, and is rejected as a time",

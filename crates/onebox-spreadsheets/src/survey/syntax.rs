@@ -2,7 +2,8 @@
 
 use crate::Options;
 use crate::decisions::{Doubt, Findings};
-use crate::dialect::{Dialect, guarded_text};
+use crate::dialect::Dialect;
+use crate::guards::guarded_text;
 use crate::input::Input;
 use crate::mapping::Mapping;
 use crate::rejected::is_own_column;

@@ -61,6 +61,40 @@ fn pandas_writes_an_index_floats_and_literals() {
 }
 
 #[test]
+fn rejected_rows_have_no_formulas_and_keep_their_texts() {
+    let rejected = |file: &str, options| {
+        let bytes = crate::reject_next(&mut open(file, options).unwrap()).unwrap();
+        String::from_utf8(bytes).unwrap()
+    };
+    for (text, cell) in [
+        ("=1+1", "'=1+1"),
+        (" @a", "' @a"),
+        ("+49 30", "'+49 30"),
+        ("＝1", "'＝1"),
+        ("'=1", "''=1"),
+        ("'-5", "''-5"),
+        ("-5.5", "-5.5"),
+        ("'a", "'a"),
+    ] {
+        let file = format!("full_name\n{text}");
+        let rows = rejected(&file, "--dialect csv");
+        assert!(rows.ends_with(&format!(",{cell}\n")), "{rows}");
+        check_all(file, "--dialect csv", &format!(r#"{{"full_name":"{text}"}}"#));
+    }
+    let saved = rejected("full_name\n=1", "");
+    for file in
+        [format!("sep=,\n{}", saved.trim_start_matches('\u{feff}')), saved.replace(',', ", ")]
+    {
+        assert_eq!(crate::read(file, ""), r#"{"full_name":"=1"}"#);
+    }
+    assert!(rejected("count,=A1\n1,2", "--ignore 2").contains(",'=A1\n"));
+    check_all("count,-b\n1,2", "--map -b=weight", r#"{"weight":2.0,"count":1}"#);
+    let damaged = rejected(&rejected("full_name\n\"=1\"+1", ""), "");
+    assert!(damaged.ends_with(",\"'=1\"+1\n"), "{damaged}");
+    check_all("full_name\n''=1", "--dialect onebox", r#"{"full_name":"'=1"}"#);
+}
+
+#[test]
 fn guards_against_spreadsheets_are_removed_on_request() {
     let file = "\"full_name\";\"weight\"\n\"'+1 555\";1,234\n\"'7\";\n";
     check_warning(file, "--decimal comma", 2, "apostrophe");

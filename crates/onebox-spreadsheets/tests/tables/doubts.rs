@@ -159,3 +159,35 @@ fn empty_cells_alone_are_no_footer() {
     check_warning("sku,count\na-1,10\na-2,20\nProvisional,", "", 4, "--footer");
     check_warning("full_name,tag,count\nAnn Lee,a,1\nBo Li,b,2\nNot final,,", "", 4, "--footer");
 }
+
+#[test]
+fn a_year_of_two_digits_needs_its_century() {
+    for date in ["24.12.65", "12/24/65", "24 June 65", "Thu, 24 Dec 65"] {
+        check_warning(format!("born;paid\n1.2.1961;\n{date};"), "--dates mdy", 3, "--first-year");
+    }
+    check_warning("{\"at\":\"24.12.26\"}", "--dates dmy", 1, "--first-year");
+    let born = |year| format!(r#"{{"born":{{"year":{year},"month":12,"day":24}}}}"#);
+    let file = "born\n24.12.65\n24.12.29\n24.12.30\n24.12.1830";
+    for options in ["--dates dmy --first-year 1930", "--dates dmy answer 1930"] {
+        check_all(file, options, &[1965, 2029, 1930, 1830].map(born).concat());
+    }
+    check(file, "--dates dmy former run", &born(2065));
+    check(file, "--first-year 30", "error: --first-year is a year like 1930");
+    check("count\n1", "--dates dmy --set born=24.12.65", "has no century");
+}
+
+#[test]
+fn an_option_finds_a_last_column_without_a_name() {
+    let all = r#"{"full_name":"a","count":1}{"count":2}{"count":3}"#;
+    for file in ["count,\n1,a\n2,\n3", "count\n1,a\n2,\n3"] {
+        check(file, "", "<2: the row has 2 cells, and the header has 1; if column 2 has no name");
+        check_all(file, "--map 2=full_name", all);
+        check_all(file, "--ignore 2", r#"{"count":1}{"count":2}{"count":3}"#);
+        check(file, "--key 2", r#"{"count":1}<3: the key 2 is empty>"#);
+        check(file, "--map 3=full_name", "error: --map: there is no column");
+        let rejected = crate::reject_next(&mut crate::open(file, "").unwrap()).unwrap();
+        check(rejected, "--map 2=full_name", r#"{"full_name":"a","count":1}"#);
+    }
+    check("count,,\n1,a,b", "--map 3=full_name", "error: line 2: column 2 has a value");
+    check("count,\n1,a,b", "--map 2=full_name", "<2: the row has 3 cells");
+}

@@ -9,7 +9,7 @@ use crate::{check, check_all, check_warning, open, reject_next};
 
 /// The styles 1 to 5: `0.00`, a date, a date with a time, a duration, and `00000`.
 /// The styles 6 to 10: euros, francs, the local currency, percent, and a debit.
-/// The styles 11 to 17 have the formats 171 to 177.
+/// The styles 11 to 22 have the formats 171 to 182.
 const STYLES: &str = r#"<styleSheet>
 <numFmts><numFmt numFmtId="164" formatCode="[$-409]00000"/>
 <numFmt numFmtId="165" formatCode="0.00 [$€-407]"/><numFmt numFmtId="166" formatCode="0 [$CHF]"/>
@@ -20,12 +20,18 @@ const STYLES: &str = r#"<styleSheet>
 <numFmt numFmtId="174" formatCode="[$$-1009]0"/>
 <numFmt numFmtId="175" formatCode="0&quot; Dr&quot;;0&quot; Cr&quot;"/>
 <numFmt numFmtId="176" formatCode="0&quot;%&quot;"/>
-<numFmt numFmtId="177" formatCode="0 &quot;kg&quot;"/></numFmts>
+<numFmt numFmtId="177" formatCode="0 &quot;kg&quot;"/>
+<numFmt numFmtId="178" formatCode="00000\-0000"/>
+<numFmt numFmtId="179" formatCode="[&lt;=99999]00000;00000\-0000"/>
+<numFmt numFmtId="180" formatCode="0#&quot; &quot;##&quot; &quot;##"/>
+<numFmt numFmtId="181" formatCode="000\.000\-00"/>
+<numFmt numFmtId="182" formatCode='#,##0'/></numFmts>
 <cellXfs><xf numFmtId="0"/><xf numFmtId="2"/><xf numFmtId="14"/><xf numFmtId="22"/>
 <xf numFmtId="46"/><xf numFmtId="164"/><xf numFmtId="165"/><xf numFmtId="166"/>
 <xf numFmtId="7"/><xf numFmtId="9"/><xf numFmtId="167"/>
 <xf numFmtId="171"/><xf numFmtId="172"/><xf numFmtId="173"/><xf numFmtId="174"/>
-<xf numFmtId="175"/><xf numFmtId="176"/><xf numFmtId="177"/></cellXfs></styleSheet>"#;
+<xf numFmtId="175"/><xf numFmtId="176"/><xf numFmtId="177"/><xf numFmtId="178"/>
+<xf numFmtId="179"/><xf numFmtId="180"/><xf numFmtId="181"/><xf numFmtId="182"/></cellXfs></styleSheet>"#;
 const TYPES: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
 /// The sheets have the names S1, S2 and so on.
@@ -82,6 +88,51 @@ fn cells_keep_their_types() {
     );
     check_all(file, "--scale count=2 --time-zone UTC answer comma", expected);
     check_warning(rows(&["count", "1:1200"]), "", 2, "--scale");
+}
+
+#[test]
+fn a_number_has_all_digits_that_its_format_displays() {
+    for (cell, digits) in [
+        ("18:21341234", "021341234"),
+        ("19:2134", "02134"),
+        ("19:21341234", "021341234"),
+        ("20:12345", "012345"),
+        ("21:1", "00000001"),
+        ("22:7", "7"),
+    ] {
+        let (file, number) = (rows(&["full_name|count", &[cell; 2].join("|")]), &cell[3..]);
+        check_all(&file, "", &format!(r#"{{"full_name":"{digits}","count":{number}}}"#));
+        // The marks of earlier runs depend on the digits.
+        check(&file, "former run", &format!(r#""full_name":"{number}""#));
+        let flags = open(&file, "").unwrap().reading();
+        let flags = String::from_iter(flags.iter().map(|it| format!("{} {} ", it.0, it.1)));
+        check(&file, &format!("{flags} former run"), &format!(r#""full_name":"{digits}""#));
+    }
+}
+
+#[test]
+fn hidden_rows_need_a_decision() {
+    let visible = sheet(&["count", "0:1", "0:2", "<c/>", "0:3"]);
+    let hide =
+        |cell: &str, row: &str| visible.replace(&format!("<row>{cell}"), &format!("{row}{cell}"));
+    let all = r#"{"count":1}{"count":2}{"count":3}"#;
+    for row in [r#"<row hidden="1">"#, r#"<row r="3" hidden="true">"#] {
+        let file = workbook(&[&visible, &hide(r#"<c s="0"><v>2"#, row)]);
+        check_all(&file, "--sheet 1", all);
+        check_warning(&file, "--sheet 2", 3, "--hidden skip or keep");
+        check_all(&file, "--sheet 2 --hidden keep", all);
+        check_all(&file, "--sheet 2 --hidden skip", r#"{"count":1}{"count":3}"#);
+        let table = open(&file, "--sheet 2 answer skip").unwrap();
+        assert_eq!((table.row_count, table.skipped_count), (2, 1));
+    }
+    check_all(workbook(&[&hide("<c/>", r#"<row hidden="1">"#)]), "", all);
+    check("count\n1", "--hidden skip", "error: --hidden has no effect");
+}
+
+#[test]
+fn a_sheet_can_have_a_last_column_without_a_name() {
+    let file = rows(&["count", "0:1", "0:2|=1"]);
+    check_all(file, "--map 2=full_name", r#"{"count":1}{"full_name":"=1","count":2}"#);
 }
 
 #[test]

@@ -63,6 +63,20 @@ fn changed_options_stop_a_run_and_then_apply_only_to_the_other_rows() {
 }
 
 #[test]
+fn a_new_row_that_equals_an_old_one_in_another_reading_stops_the_run() {
+    let store = Store::new("import-shared-mark");
+    store.user.write("a.csv", "change\n100\n");
+    store.check("a.csv", 0, "1 imported", 100);
+    store.user.write("a.csv", "change\n100\n2\n");
+    store.check("a.csv --scale change=2 --if-seen continue", 0, "1 imported,", 300);
+    for (rows, lines) in [("100\n2\n1", [2, 4]), ("1\n2\n100", [4, 2])] {
+        store.user.write("a.csv", &format!("change\n{rows}\n"));
+        let doubt = format!("line {} with former options equals line {}", lines[0], lines[1]);
+        store.check("a.csv --scale change=2", 1, &doubt, 300);
+    }
+}
+
+#[test]
 fn a_mended_row_that_proves_another_decimal_mark_repeats_no_other_row() {
     let store = Store::new("import-detected");
     store.user.write("a.csv", "change;\n2.000;\n-9000,0;\n");

@@ -25,6 +25,9 @@ pub(super) struct ReadingFlags {
     /// Order of day, month and year: dmy, mdy or ymd [default: as the file proves]
     #[arg(long, value_name = "ORDER")]
     dates: Option<String>,
+    /// First of the hundred years that two digits stand for, like 1930 [default: ask, or stop]
+    #[arg(long, value_name = "YEAR")]
+    first_year: Option<String>,
     /// Zone of the times that state none, like UTC, +01:00 or Europe/Paris
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
     time_zone: Option<String>,
@@ -72,6 +75,12 @@ pub(super) struct ReadingFlags {
     /// With `saved`, accepts the results in a workbook that was saved without a calculation
     #[arg(long, value_name = "RESULTS")]
     formulas: Option<String>,
+    /// Action for the rows that a workbook hides or filters out: skip or keep [default: ask, or stop]
+    #[arg(long, value_name = "ACTION")]
+    hidden: Option<String>,
+    /// Only stored readings have this flag.
+    #[arg(long, hide = true)]
+    zeros: Option<String>,
 }
 
 impl ReadingFlags {
@@ -111,6 +120,9 @@ impl ReadingFlags {
             headers: self.headers.clone(),
             formats: self.formats.clone(),
             formulas: self.formulas.clone(),
+            first_year: self.first_year.clone(),
+            hidden: self.hidden.clone(),
+            zeros: self.zeros.clone(),
             as_former_run: false,
         }
     }

@@ -105,6 +105,9 @@ impl Run<'_, '_> {
         if notes.readings.is_empty() && file.is_some() && evidence.missing() > 0 {
             return Err(UnknownReading::of(state).into());
         }
+        if let Some(lines) = evidence.comparison.shared_mark {
+            Doubt::SharedMark { lines }.settle(self.if_seen)?;
+        }
         if let Some(doubt) = evidence.doubt(&reading, file, notes.file) {
             doubt.settle(self.if_seen)?;
             if let Doubt::Incomparable { contrast, .. } = &doubt {

@@ -16,7 +16,7 @@ const ONLY_IF_NEEDED: [&str; 2] = ["--dates", "--decimal"];
 
 /// The flags that select rows, and are no part of a reading. Equal lines of two sheets are
 /// different rows.
-const SELECTING: [&str; 2] = ["--footer", "--sheet"];
+const SELECTING: [&str; 3] = ["--footer", "--hidden", "--sheet"];
 
 type Flag = (String, String);
 
@@ -57,8 +57,8 @@ impl Reading {
         };
         let words: Vec<String> = self.flags.iter().map(word).collect::<Option<_>>()?;
         let options = Words::try_parse_from(words).ok()?.flags.options();
-        let Options { key, sheet, footer, .. } = given.clone();
-        Some(Options { key, sheet, footer, ..options })
+        let Options { key, sheet, footer, hidden, .. } = given.clone();
+        Some(Options { key, sheet, footer, hidden, ..options })
     }
 
     pub(super) fn value(&self, name: &str) -> Option<&str> {

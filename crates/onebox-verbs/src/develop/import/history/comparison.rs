@@ -4,7 +4,7 @@
 //! Invariant: a row that took effect with other content is no occurrence of its later content, here
 //! or when the rows are sent. An equal row would otherwise move to an occurrence without a mark.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use onebox_spreadsheets::Row;
 
@@ -29,11 +29,15 @@ pub(super) struct Comparison {
     pub(super) example: Option<(u64, usize)>,
     /// The marks that belong to rows of the file.
     pub(super) explained: u64,
+    /// A line of `reread`, and another line that has its mark in another reading.
+    pub(super) shared_mark: Option<[u64; 2]>,
 }
 
 /// A row with a mark.
 struct Effect {
     content: u64,
+    /// A hash of the identity with the mark.
+    mark: u64,
     /// The position of the first reading in which the row has a mark.
     reading: usize,
 }
@@ -72,6 +76,8 @@ pub(super) fn compare<'s>(
         passes.push(Pass { next: conversion.table.next_row()?, conversion });
     }
     let mut comparison = Comparison::default();
+    // By the hash of a mark, its first line.
+    let mut owners = HashMap::new();
     // Several readings can count one mark in two windows, so only a single one ends early.
     while (last > 0 || comparison.explained < marks)
         && let Some(line) = passes.iter().filter_map(|pass| Some(pass.next.as_ref()?.line)).min()
@@ -84,6 +90,9 @@ pub(super) fn compare<'s>(
                 comparison.reread.insert(line);
                 comparison.example.get_or_insert((line, window.effects[&line].reading));
             }
+        }
+        if last > 0 && comparison.shared_mark.is_none() {
+            comparison.shared_mark = window.shared_mark(&mut owners, &comparison.reread);
         }
         comparison.explained += window.is_marked.values().filter(|it| **it).count() as u64;
     }
@@ -127,9 +136,23 @@ impl Window {
         let results = (0..).map(|position| marked.binary_search(&position).is_ok());
         self.is_marked.extend(unknown.into_iter().zip(results));
         for row in rows.iter().filter(|row| self.is_marked[&row.identity]) {
-            self.effects.entry(row.line).or_insert(Effect { content: row.content, reading });
+            self.effects.entry(row.line).or_insert(Effect {
+                content: row.content,
+                mark: hash(&row.identity),
+                reading,
+            });
         }
         Ok(())
+    }
+
+    /// Adds the marks to `owners`. A shared mark is harmless unless one of its rows has other content
+    /// now, because equal rows only exchange their occurrences.
+    fn shared_mark(&self, owners: &mut HashMap<u64, u64>, reread: &Lines) -> Option<[u64; 2]> {
+        BTreeMap::from_iter(&self.effects).into_iter().find_map(|(line, effect)| {
+            let owner = *owners.entry(effect.mark).or_insert(*line);
+            let pairs = [[owner, *line], [*line, owner]];
+            pairs.into_iter().find(|[one, other]| one != other && reread.contains(*one))
+        })
     }
 }
 

@@ -20,6 +20,10 @@ pub(super) enum Doubt {
         line: u64,
         contrast: String,
     },
+    /// Two rows have the same mark, each in another reading.
+    SharedMark {
+        lines: [u64; 2],
+    },
     /// Marks belong to no row, and the options that led to them are unknown or do not fit the file.
     Incomparable {
         marks: u64,
@@ -77,6 +81,12 @@ impl fmt::Display for Doubt {
                 "{} of its rows, first line {line}, took effect with other values, because they were \
                  read {contrast}; use the former options, or import only the other rows with the new ones",
                 grouped(*rows)
+            ),
+            Doubt::SharedMark { lines: [one, other] } => write!(
+                f,
+                "line {one} with former options equals line {other} with later ones, so both are \
+                 skipped, although only one took effect; move the new rows to a file with another \
+                 name"
             ),
             Doubt::Incomparable { marks, contrast } => write!(
                 f,

@@ -38,7 +38,8 @@ impl Evidence {
         evidence.original_marks = notes.original_marks;
         evidence.is_expected = evidence.former.is_empty()
             || evidence.former.contains(&reading)
-            || evidence.former.contains(&reading.without("--formats"));
+            || evidence.former.contains(&reading.without("--zeros"))
+            || evidence.former.contains(&reading.without("--zeros").without("--formats"));
         let mut tables = evidence.replay(source, &reading);
         if evidence.unchecked.as_ref().map(hash) == notes.accepted {
             evidence.unchecked = None;
