@@ -151,8 +151,8 @@ impl Session<'_> {
         let timeout = Some(format!("{}ms", self.timeout().as_millis()));
         let stale = self.arguments.stale;
         let query = SqlQuery { query: query.into(), timeout, stale, ..SqlQuery::default() };
-        let SqlResult { columns, rows, .. } = self.send(QuerySql, query).await?;
-        Ok(Rows { columns, rows })
+        let SqlResult { columns, types, rows, .. } = self.send(QuerySql, query).await?;
+        Ok(Rows { columns, types, rows })
     }
 
     fn separator(&self) -> &str {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use onebox_spreadsheets::guarded;
 use serde_json::Value;
 
 use crate::admin_api::{items, text};
@@ -9,8 +10,8 @@ use crate::terminal::{escaped, grouped, print, print_data};
 
 /// A longer cell does not widen the other rows.
 const PADDED_CHARS_MAX: usize = 80;
-/// The characters with which a formula can begin, also in their wide forms.
-const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+/// The types whose values are numbers, also if JSON has them as strings.
+const NUMBER_TYPES: [&str; 4] = ["integer", "float", "decimal", "duration"];
 
 #[derive(Clone, Copy)]
 pub(super) enum Format {
@@ -21,6 +22,8 @@ pub(super) enum Format {
 
 pub(super) struct Rows {
     pub(super) columns: Vec<String>,
+    /// One name for each column, or none.
+    pub(super) types: Vec<String>,
     pub(super) rows: Vec<Vec<Value>>,
 }
 
@@ -40,7 +43,7 @@ impl Rows {
             ]
         };
         let columns = ["table", "key", "indexes", "columns"].map(str::to_owned).into();
-        Rows { columns, rows: tables.iter().map(row).collect() }
+        Rows { columns, types: Vec::new(), rows: tables.iter().map(row).collect() }
     }
 
     pub(super) fn print(&self, format: Format, separator: &str) -> Result<(), String> {
@@ -58,6 +61,9 @@ impl Rows {
     fn table(&self) -> String {
         let header = self.header();
         let (mut widths, mut is_numeric) = (vec![0; header.len()], vec![false; header.len()]);
+        for (is_numeric, kind) in is_numeric.iter_mut().zip(&self.types) {
+            *is_numeric = NUMBER_TYPES.contains(&kind.as_str());
+        }
         for row in [&header].into_iter().chain(&self.rows) {
             for ((value, width), is_numeric) in row.iter().zip(&mut widths).zip(&mut is_numeric) {
                 *width = table_cell(value).chars().count().clamp(*width, PADDED_CHARS_MAX);
@@ -93,12 +99,16 @@ impl Rows {
     }
 
     fn csv(&self, separator: &str) -> String {
-        let line = |row: &Vec<Value>| {
-            let line = Vec::from_iter(row.iter().map(|it| csv_cell(it, separator))).join(separator);
+        let line = |row: &[Value], types: &[String]| {
+            let cell = |(at, value): (usize, &Value)| {
+                csv_cell(value, types.get(at).map(String::as_str), separator)
+            };
+            let line = Vec::from_iter(row.iter().enumerate().map(cell)).join(separator);
             // Readers skip an empty line.
             if line.is_empty() { "\"\"\n".to_owned() } else { line + "\n" }
         };
-        let csv = String::from_iter([&self.header()].into_iter().chain(&self.rows).map(line));
+        let mut csv = line(&self.header(), &[]);
+        csv.extend(self.rows.iter().map(|row| line(row, &self.types)));
         // Without a byte order mark, Excel assumes the code page of the system.
         if csv.is_ascii() { csv } else { format!("\u{feff}{csv}") }
     }
@@ -112,20 +122,48 @@ fn table_cell(value: &Value) -> String {
     }
 }
 
-fn csv_cell(value: &Value, separator: &str) -> String {
-    match value {
-        Value::Null => String::new(),
-        Value::String(text) => format!("\"{}\"", without_formulas(text).replace('"', "\"\"")),
-        number if separator == ";" => number.to_string().replace('.', ","),
-        number => number.to_string(),
-    }
+fn csv_cell(value: &Value, kind: Option<&str>, separator: &str) -> String {
+    let number = match (value, kind) {
+        (Value::Null, _) => return String::new(),
+        (Value::String(text), Some(kind)) if NUMBER_TYPES.contains(&kind) && is_number(text) => {
+            text
+        }
+        // A node without types sends long integers as texts.
+        (Value::String(text), None) if text.starts_with('-') && text.parse::<i64>().is_ok() => text,
+        (Value::String(text), _) => return format!("\"{}\"", guarded(text).replace('"', "\"\"")),
+        (number, _) => &number.to_string(),
+    };
+    if separator == ";" { number.replace('.', ",") } else { number.clone() }
 }
 
-/// Puts an apostrophe before a text that a spreadsheet would run.
-fn without_formulas(text: &str) -> String {
-    let visible = text.trim_start_matches(|it: char| it.is_whitespace() || it.is_control());
-    // The node sends long integers as texts.
-    let is_negative_integer = text.starts_with('-') && text.parse::<i64>().is_ok();
-    let is_formula = visible.starts_with(FORMULA_STARTS) && !is_negative_integer;
-    format!("{}{text}", if is_formula { "'" } else { "" })
+/// A column of numbers can also have `-Infinity`, or a malformed stored value.
+fn is_number(text: &str) -> bool {
+    text.ends_with(|it: char| it.is_ascii_digit()) && text.parse::<f64>().is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn csv_has_plain_numbers_and_protects_all_texts() {
+        let csv = |types: &[&str], separator| {
+            let row = [
+                json!("-4.35"),
+                json!("-9007199254740993"),
+                json!("-5"),
+                json!("'=1"),
+                json!("=1"),
+            ];
+            let columns = ["-a", "b", "c", "d", "e"].map(str::to_owned).into();
+            let types = types.iter().map(|it| it.to_string()).collect();
+            Rows { columns, types, rows: vec![row.into()] }.csv(separator).replace('"', "")
+        };
+        let types = ["decimal", "integer", "text", "text", "decimal"];
+        assert_eq!(csv(&types, ","), "'-a,b,c,d,e\n-4.35,-9007199254740993,'-5,''=1,'=1\n");
+        assert_eq!(csv(&types, ";"), "'-a;b;c;d;e\n-4,35;-9007199254740993;'-5;''=1;'=1\n");
+        assert_eq!(csv(&[], ","), "'-a,b,c,d,e\n'-4.35,-9007199254740993,-5,''=1,'=1\n");
+    }
 }
