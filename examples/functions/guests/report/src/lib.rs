@@ -34,11 +34,8 @@ fn run(_input: &[u8]) {
     }
 }
 
-/// Quotes a field if RFC 4180 requires it. An apostrophe keeps a spreadsheet from running it.
-fn csv_field(mut text: String) -> String {
-    if text.trim_start().starts_with(['=', '+', '-', '@']) {
-        text.insert(0, '\'');
-    }
+/// Quotes a field if RFC 4180 requires it.
+fn csv_field(text: String) -> String {
     if !text.bytes().any(|byte| b",\"\r\n".contains(&byte)) {
         return text;
     }
