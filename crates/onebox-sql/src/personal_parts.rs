@@ -59,10 +59,16 @@ impl PersonalParts {
     /// Returns a field that would keep a part in clear, if the value fills `field`.
     pub(crate) fn find_unmarked(&self, field: &FieldDescriptor) -> Option<FieldDescriptor> {
         self.0.iter().find_map(|path| {
-            let mut field = field.clone();
+            let (mut field, mut has_key) = (field.clone(), false);
             for name in path {
                 let Some(message) = message_of(&field) else { break };
-                field = message.get_field_by_name(name).or(message.get_field_by_json_name(name))?;
+                // `json_object` can fill a map, and then names a key.
+                let is_key = field.is_map() && !std::mem::replace(&mut has_key, true);
+                match message.get_field_by_name(name).or(message.get_field_by_json_name(name)) {
+                    Some(member) => (field, has_key) = (member, false),
+                    None if is_key => {}
+                    None => return Some(field),
+                }
             }
             let has_no_mark = PersonalParts::of_field(&field).0.is_empty();
             has_no_mark.then_some(field)

@@ -34,6 +34,8 @@ pub(crate) enum Type {
     Literal(Arc<BTreeSet<String>>),
     /// The name of the caller. Beside an integer, its digits are that id.
     Caller,
+    /// A text like that of `strftime('%m')`. Beside a number, it is an integer.
+    Digits,
     Bytes,
     /// The number of a value.
     Enum(EnumDescriptor),
@@ -130,7 +132,7 @@ impl Type {
     }
 
     pub(crate) fn is_text(&self) -> bool {
-        matches!(self, Type::Text(_) | Type::Literal(_) | Type::Caller)
+        matches!(self, Type::Text(_) | Type::Literal(_) | Type::Caller | Type::Digits)
     }
 
     pub(crate) fn is_untyped(&self) -> bool {
@@ -145,14 +147,14 @@ impl Type {
     /// Like [`Type::common`], if this type is the wider one.
     fn absorb(&self, other: &Type) -> Option<Type> {
         use Type::{
-            Any, Bool, Caller, Date, DateTime, Decimal, Duration, Integer, Json, Literal, Mixed,
-            Null, Real, Text, Time,
+            Any, Bool, Caller, Date, DateTime, Decimal, Digits, Duration, Integer, Json, Literal,
+            Mixed, Null, Real, Text, Time,
         };
         let absorbs = match (self, other) {
             (Literal(own), Literal(others)) => {
                 return Some(Literal(Arc::new(own.union(others).cloned().collect())));
             }
-            (Caller, Literal(_)) => return Some(Type::TEXT),
+            (Caller | Digits, Literal(_)) => return Some(Type::TEXT),
             (DateTime, Date) => return Some(Time),
             (Json(own), Json(others)) => return own.common(others).map(Json),
             (_, Null) | (Mixed, _) => true,
@@ -160,6 +162,7 @@ impl Type {
             (Null, _) => false,
             (_, Literal(_)) | (Integer, Bool | Caller) | (Time, DateTime | Date) => true,
             (Decimal, Bool | Integer) | (Duration, Bool | Integer | Decimal) => true,
+            (Integer | Decimal | Real | Text(_), Digits) => true,
             (Real, _) => other.is_number(),
             (Text(_), Text(None) | Caller | Date | DateTime) => true,
             _ => self == other,
@@ -191,6 +194,18 @@ impl Shape {
         })
     }
 
+    /// Returns the number of the types within this one. The fields of a message do not count.
+    pub(crate) fn size(&self) -> usize {
+        let size = |kind: &Type| if let Type::Json(shape) = kind { shape.size() } else { 1 };
+        1 + match self {
+            Shape::Object(members) => members.iter().map(|it| size(&it.1)).sum(),
+            Shape::List(item) => size(item),
+            Shape::Map(entry) => size(&entry.1),
+            Shape::OneOf(shapes) => shapes.iter().map(Shape::size).sum(),
+            Shape::Message(_) | Shape::Unknown => 0,
+        }
+    }
+
     /// Returns the names and the types of the members of an object.
     pub(crate) fn members(&self) -> Vec<(String, Type)> {
         match self {
@@ -215,7 +230,7 @@ impl fmt::Display for Type {
             Type::Decimal => "decimal",
             Type::Duration => "duration",
             Type::Money => "money",
-            Type::Text(_) | Type::Literal(_) | Type::Caller => "text",
+            Type::Text(_) | Type::Literal(_) | Type::Caller | Type::Digits => "text",
             Type::Bytes => "bytes",
             Type::Enum(values) => return write!(f, "enum {}", values.name()),
             Type::Time | Type::DateTime => "timestamp",

@@ -3,13 +3,13 @@
 use onebox_service::Outcome;
 use sqlite3_parser::ast::{
     Distinctness, Expr, FrameBound, FrameClause, FrameExclude, FrameMode, FunctionCallOrder,
-    FunctionTail, Literal, Over, SortedColumn, Window,
+    FunctionTail, Literal, Operator, Over, SortedColumn, Window,
 };
 
 use super::functions::unknown_function;
 use super::scope::Scope;
 use super::statement::{Sort, clause, term};
-use super::syntax::unquoted;
+use super::syntax::{unquoted, without_parentheses};
 use super::{Compiler, Typed};
 use crate::errors::invalid;
 use crate::types::{Shape, Type};
@@ -35,7 +35,8 @@ impl Compiler<'_> {
             }
             _ => unreachable!("the expression is a call"),
         };
-        let name = unquoted(name.0).to_ascii_lowercase();
+        // The binary form of JSON is a detail of SQLite.
+        let name = unquoted(name.0).to_ascii_lowercase().replacen("jsonb", "json", 1);
         let arguments = self.expressions(arguments, scope)?;
         let is_distinct = distinctness == Some(Distinctness::Distinct);
         if !is_aggregate(&name, arguments.len()) {
@@ -156,6 +157,35 @@ impl Compiler<'_> {
         ))
     }
 
+    /// SQLite takes no function in the bound of a frame, and no text of a decimal.
+    fn distance(&mut self, distance: &Expr<'_>, scope: &Scope<'_>) -> Outcome<String> {
+        let (left, symbol, right) = match without_parentheses(distance) {
+            Expr::Literal(Literal::Numeric(digits)) => return Ok((*digits).to_owned()),
+            Expr::Variable(_) => {
+                let value = self.expression(distance, scope)?;
+                if !matches!(value.kind, Type::Integer | Type::Real) {
+                    self.mistake(format!(
+                        "the bound of a frame needs an integer, and not {}",
+                        value.kind
+                    ));
+                }
+                return Ok(value.sql);
+            }
+            Expr::Binary(left, Operator::Add, right) => (left, '+', right),
+            Expr::Binary(left, Operator::Subtract, right) => (left, '-', right),
+            Expr::Binary(left, Operator::Multiply, right) => (left, '*', right),
+            Expr::Binary(left, Operator::Divide, right) => (left, '/', right),
+            _ => {
+                return Err(invalid(
+                    "the bound of a frame can have only numbers, parameters and + - * /",
+                ));
+            }
+        };
+        self.nested(|it| {
+            Ok(format!("({} {symbol} {})", it.distance(left, scope)?, it.distance(right, scope)?))
+        })
+    }
+
     fn frame(
         &mut self,
         frame: &FrameClause<'_>,
@@ -171,11 +201,7 @@ impl Compiler<'_> {
                 FrameBound::Preceding(distance) => (Some(distance), " PRECEDING"),
                 FrameBound::Following(distance) => (Some(distance), " FOLLOWING"),
             };
-            let distance = match distance {
-                // SQLite takes no function here, and no text of a decimal.
-                Some(Expr::Literal(Literal::Numeric(digits))) => Some((*digits).to_owned()),
-                other => other.map(|it| self.expression(it, scope)).transpose()?.map(|it| it.sql),
-            };
+            let distance = distance.map(|it| self.distance(it, scope)).transpose()?;
             if let (Some(_), FrameMode::Range, [key]) = (&distance, frame.mode, &mut *order) {
                 key.value = match key.value.kind {
                     Type::Integer | Type::Bool => self.narrow(key.value.clone()),

@@ -113,7 +113,8 @@ impl Compiler<'_> {
         let typed = kinds.iter().filter(|it| !it.is_untyped() && !matches!(it, Type::Literal(_)));
         let has_literal = kinds.iter().any(|it| matches!(it, Type::Literal(_)));
         let kind = match self.meet(typed.clone()) {
-            Type::Null | Type::Caller if has_literal => Type::TEXT,
+            Type::Null | Type::Caller | Type::Digits if has_literal => Type::TEXT,
+            Type::Digits => Type::Integer,
             Type::Null => self.meet(kinds.iter()),
             Type::DateTime if has_literal => Type::Time,
             // The types do not fit. SQLite would read a text beside a number as a number.

@@ -175,7 +175,7 @@ impl Compiler<'_> {
             Type::Integer | Type::Real | Type::Decimal | Type::Duration | Type::Money => {
                 return value;
             }
-            Type::Null | Type::Bool | Type::Caller => Type::Integer,
+            Type::Null | Type::Bool | Type::Caller | Type::Digits => Type::Integer,
             kind @ Type::Literal(_) => {
                 let mut kinds =
                     [Type::Integer, Type::Decimal, Type::Duration, Type::Money].into_iter();

@@ -33,7 +33,9 @@ impl Compiler<'_> {
     ) -> Outcome<Typed> {
         let value = self.nested(|it| it.translate(expression, scope))?;
         self.place_mistake(|| expression.to_string());
-        self.count(value.sql.len()).map(|()| value)
+        // A table of `WITH` can double the size of a type without a longer text.
+        let size = if let Type::Json(shape) = &value.kind { shape.size() } else { 0 };
+        self.count(value.sql.len() + 64 * size).map(|()| value)
     }
 
     pub(super) fn expressions(
@@ -59,7 +61,8 @@ impl Compiler<'_> {
         if !kind.is_number() && !kind.is_untyped() && kind != Type::Null {
             self.mistake(format!("a value of the type {kind} is no condition; compare it"));
         }
-        sql
+        // SQLite would read the text of NaN as 0.
+        if kind == Type::Real { format!("({sql} <> 0)") } else { sql }
     }
 
     fn translate(&mut self, expression: &Expr<'_>, scope: &Scope<'_>) -> Outcome<Typed> {
@@ -336,7 +339,11 @@ impl Compiler<'_> {
         let (pair, symbol) = match operator {
             Operator::ArrowRight | Operator::ArrowRightShift => {
                 let [value, path] = pair;
-                return self.member(value, path, operator == Operator::ArrowRight);
+                return self.member(
+                    value,
+                    path,
+                    if operator == Operator::ArrowRight { "->" } else { "->>" },
+                );
             }
             Operator::Concat => (pair.map(|it| self.text(it)), "||"),
             Operator::BitwiseAnd => (pair.map(|it| self.narrow(it)), "&"),

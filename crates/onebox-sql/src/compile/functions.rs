@@ -116,7 +116,10 @@ impl Compiler<'_> {
                 ('v', _) => self.convert(value, &Type::Any),
                 _ => self.text(value),
             });
-        Typed::native(name, &Vec::from_iter(arguments), kind)
+        let arguments = Vec::from_iter(arguments);
+        // A part of a text keeps its collation.
+        let own = arguments.first().map(|it| &it.kind).filter(|it| matches!(it, Type::Text(_)));
+        Typed::native(name, &arguments, own.filter(|_| kind == Type::TEXT).cloned().unwrap_or(kind))
     }
 
     fn of_texts(&mut self, function: Function, arguments: Vec<Typed>) -> Typed {

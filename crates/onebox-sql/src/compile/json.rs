@@ -123,6 +123,8 @@ impl Compiler<'_> {
     pub(super) fn json_argument(&mut self, value: Typed) -> String {
         match value.kind {
             _ if value.kind.is_text() || value.kind.is_untyped() => value.keyed(),
+            // SQLite would round the number of a decimal.
+            Type::Decimal | Type::Date => value.keyed(),
             _ => format!("json({})", self.document(&value)),
         }
     }
@@ -162,6 +164,9 @@ impl Compiler<'_> {
     }
 
     fn step(&mut self, place: &mut Place, step: Step) {
+        if place.kind == Type::Decimal && matches!(&step, Step::Name(it) if it == "value") {
+            return;
+        }
         let (members, entries) = (members_of(&place.kind), entries_of(&place.kind));
         let is_list = entries.is_some() && !matches!(place.kind, Type::Json(Shape::Map(_)));
         let (mut name, is_index) = match step {
@@ -212,17 +217,21 @@ impl Compiler<'_> {
         Typed { sql, kind, personal }
     }
 
-    /// `keeps_json` is true for `->`.
-    pub(super) fn member(&mut self, value: Typed, path: Typed, keeps_json: bool) -> Typed {
+    /// `operator` is `->`, `->>` or `json_extract`.
+    pub(super) fn member(&mut self, value: Typed, path: Typed, operator: &str) -> Typed {
         let (document, Place { path, kind, personal }) =
             (self.document(&value), self.follow(&value, path));
         match kind {
-            Type::Any | Type::Mixed if keeps_json => {
-                Typed { sql: format!("({document} -> {path})"), kind: UNKNOWN, personal }
-            }
-            // The JSON of a `Value` can be a string.
-            Type::Json(Shape::Unknown) if !keeps_json => {
-                self.extracted(format!("({document} ->> {path})"), Type::Any, personal)
+            Type::Any | Type::Mixed | Type::Json(Shape::Unknown) => {
+                // The JSON of a `Value` can be a string.
+                let kind = if kind == UNKNOWN { Type::Any } else { kind };
+                let (sql, kind) = match operator {
+                    "->" => (format!("({document} -> {path})"), UNKNOWN),
+                    "->>" => (format!("({document} ->> {path})"), kind),
+                    // Its result stays JSON within new JSON.
+                    _ => (format!("json_extract({document}, {path})"), kind),
+                };
+                Typed { sql, kind, personal }
             }
             Type::Json(_) => {
                 Typed { sql: format!("nullif({document} -> {path}, 'null')"), kind, personal }
@@ -237,7 +246,7 @@ impl Compiler<'_> {
         mut arguments: Vec<Typed>,
     ) -> Outcome<Typed> {
         Ok(match (name, arguments.len()) {
-            ("json_extract", 2) => self.member(arguments.remove(0), arguments.remove(0), false),
+            ("json_extract", 2) => self.member(arguments.remove(0), arguments.remove(0), name),
             ("json", 1) => {
                 let value = arguments.remove(0);
                 let kind = if has_schema(&value.kind) || value.literal().is_some() {
@@ -288,8 +297,10 @@ impl Compiler<'_> {
                 } else {
                     self.document(&arguments[0])
                 };
-                let others =
-                    arguments[1..].iter().map(|it| format!(", {}", self.json_argument(it.clone())));
+                let others = arguments[1..].iter().map(|it| match it.kind {
+                    Type::Decimal => format!(", json({})", it.sql),
+                    _ => format!(", {}", self.json_argument(it.clone())),
+                });
                 let sql = format!("{name}({first}{})", String::from_iter(others));
                 Typed::derived(sql, UNKNOWN, &arguments)
             }

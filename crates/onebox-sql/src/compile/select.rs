@@ -153,12 +153,12 @@ impl Compiler<'_> {
             let position = position.ok_or_else(|| {
                 invalid("a term of ORDER BY is no column of the compound; write its position")
             })?;
+            let mut sort = self.sort(term, Some(position), arms[0].rows[0][position].clone());
             if let Expr::Collate(_, name) = without_parentheses(&term.expr) {
-                for row in arms.iter_mut().flat_map(|it| &mut it.rows) {
-                    row[position] = self.collate(row[position].clone(), name)?;
-                }
+                sort.value = self.collate(sort.value, name)?;
+                sort.has_own_collation = true;
             }
-            order.push(self.sort(term, Some(position), arms[0].rows[0][position].clone()));
+            order.push(sort);
         }
         Ok((arms, order))
     }
@@ -302,6 +302,12 @@ impl Compiler<'_> {
             let value = self.nested(|it| it.term(inner, scope, (names, row)))?;
             return self.collate(value, name);
         }
+        if let (Expr::Id(name), [_, ..]) = (without_parentheses(term), names)
+            && let Some((_, value)) =
+                scope.aliases.iter().find(|it| it.0.eq_ignore_ascii_case(&unquoted(name.0)))
+        {
+            return self.count(value.sql.len()).map(|()| value.clone());
+        }
         let Some(position) = position_of(term, names) else { return self.expression(term, scope) };
         let value = row.get(position).cloned().ok_or_else(|| {
             invalid(format!("a position in ORDER BY or GROUP BY is not from 1 to {}", row.len()))
@@ -319,7 +325,7 @@ impl Compiler<'_> {
         self.place_mistake(|| format!("ORDER BY {}", term.expr));
         let is_descending = term.order == Some(SortOrder::Desc);
         let has_nulls_first = term.nulls.map_or(!is_descending, |it| it == NullsOrder::First);
-        Sort { position, value, is_descending, has_nulls_first }
+        Sort { position, value, is_descending, has_nulls_first, has_own_collation: false }
     }
 
     pub(super) fn check_order(&mut self, kind: &Type) {

@@ -25,8 +25,10 @@ pub(super) type Source = (String, Vec<Column>);
 impl Compiler<'_> {
     pub(super) fn new_alias(&mut self, name: &str) -> String {
         let mut alias = name.to_owned();
+        let mut number = self.aliases.len();
         while !self.aliases.insert(alias.to_ascii_lowercase()) {
-            alias = format!("{name} {}", self.aliases.len() + alias.len());
+            number += 1;
+            alias = format!("{name} {number}");
         }
         quoted(&alias)
     }

@@ -33,6 +33,8 @@ pub(super) struct Sort {
     pub(super) value: Typed,
     pub(super) is_descending: bool,
     pub(super) has_nulls_first: bool,
+    /// Its collation is not that of its column.
+    pub(super) has_own_collation: bool,
 }
 
 pub(super) struct Statement {
@@ -92,7 +94,9 @@ impl Arm {
 impl Sort {
     pub(super) fn sql(&self) -> String {
         let key = self.position.map_or_else(|| term(&self.value), |at| (at + 1).to_string());
-        self.with_direction(&key)
+        let collation = self.value.kind.collation().unwrap_or("BINARY");
+        let collation = self.has_own_collation.then(|| format!(" COLLATE \"{collation}\""));
+        self.with_direction(&(key + &collation.unwrap_or_default()))
     }
 
     fn with_direction(&self, key: &str) -> String {
@@ -147,6 +151,15 @@ impl Statement {
             ));
         }
         let (first, mut hidden) = (&self.arms[0], Vec::new());
+        // The build refuses this, because a further column would change the rows. A stored bundle gets
+        // pages without keys, whose tokens count the earlier rows.
+        if first.is_distinct
+            && self.arms.len() == 1
+            && self.order.iter().any(|it| first.rows[0].iter().all(|own| own.sql != it.value.sql))
+        {
+            let before = format!("SELECT * FROM ({}) WHERE ", self.sql());
+            return Ok(Template { before, after: String::new(), keys: Vec::new() });
+        }
         // A condition within the statement would change the rows of a window.
         let has_window = |it: &Typed| it.sql.contains(" OVER (");
         let is_wrapped = self.arms.len() > 1

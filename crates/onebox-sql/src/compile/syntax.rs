@@ -33,6 +33,9 @@ fn with_offsets(text: &str) -> String {
     // For each open parenthesis, the positions of its `LIMIT` and of the comma after it.
     let mut levels = vec![(None, None)];
     for at in 0..=all.len() {
+        if at > 0 && at < all.len() && all[at - 1] == ":" {
+            continue;
+        }
         let (token, level) = (all.get(at).copied().unwrap_or(")"), levels.last_mut());
         match (token, level) {
             ("(", _) => levels.push((None, None)),

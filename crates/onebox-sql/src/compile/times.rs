@@ -10,6 +10,16 @@ use crate::values::times::{self, DATE_BYTES};
 
 const WITH_FRACTION: &str = "%Y-%m-%d %H:%M:%f";
 
+fn is_zone(modifier: &Typed) -> bool {
+    matches!(&modifier.kind, Type::Literal(all) if all.iter().any(|it| times::zone(it).is_some()))
+}
+
+/// A text like `'-' || :count || ' days'` is none.
+fn may_be_zone(modifier: &Typed) -> bool {
+    let is_composed = modifier.sql.starts_with("printf(") || modifier.sql.contains(" || ' ");
+    !matches!(modifier.kind, Type::Literal(_)) && !is_composed
+}
+
 impl Compiler<'_> {
     pub(super) fn time_function(
         &mut self,
@@ -32,14 +42,13 @@ impl Compiler<'_> {
             ("datetime", _) => Type::DateTime,
             ("unixepoch", _) if !has_fraction => Type::Integer,
             ("unixepoch" | "julianday", _) => Type::Real,
-            // Queries compare such digits with texts, and compute with them.
             (
                 _,
                 Some(
                     "%s" | "%Y" | "%m" | "%d" | "%H" | "%M" | "%S" | "%w" | "%u" | "%j" | "%W"
-                    | "%V" | "%J" | "%f",
+                    | "%V",
                 ),
-            ) => Type::Any,
+            ) => Type::Digits,
             _ => Type::TEXT,
         };
         if name == "date" && value.kind == Type::Time && modifiers.is_empty() {
@@ -49,21 +58,31 @@ impl Compiler<'_> {
                 [&value],
             ));
         }
-        let is_zone = |it: &Typed| matches!(&it.kind, Type::Literal(all) if all.iter().any(|it| times::zone(it).is_some()));
-        let is_computed = |it: &Typed| !matches!(it.kind, Type::Literal(_));
         let position =
-            modifiers.iter().position(is_zone).or_else(|| modifiers.iter().position(is_computed));
+            modifiers.iter().position(is_zone).or_else(|| modifiers.iter().position(may_be_zone));
         let mut later = position.map(|at| modifiers.split_off(at)).unwrap_or_default();
-        let is_day =
-            value.kind == Type::Date || value.literal().is_some_and(|it| it.len() == DATE_BYTES);
+        // A date has no moment that a zone could shift.
+        let is_day = match &value.kind {
+            Type::Date => "1".to_owned(),
+            kind if kind.is_text() || kind.is_untyped() => {
+                format!("{} GLOB '????-??-??'", value.sql)
+            }
+            _ => "0".to_owned(),
+        };
         let is_instant = matches!(name, "datetime" | "unixepoch" | "julianday")
             || format.as_ref().and_then(Typed::literal).is_some_and(|it| matches!(it, "%s" | "%J"));
         let mut list = vec![self.time_value(value, !is_instant && position.is_none())];
         list.extend(modifiers.into_iter().map(|it| self.modifier(it)));
         if position.is_some() {
-            let zone = self.zone(later.remove(0));
+            let first = self.zone(later.remove(0));
+            let mut zone = first.clone();
+            for other in later.iter_mut().filter(|it| may_be_zone(it)) {
+                let text = self.zone(other.clone());
+                zone = self.apply(times::either_zone, &[&zone, &text], Type::TEXT);
+                *other = self.apply(times::modifier_or_zone, &[&text], Type::TEXT);
+            }
             let before;
-            (list, before) = self.in_zone(list, &zone, later, is_day)?;
+            (list, before) = self.in_zone(list, (&first, &zone), later, &is_day)?;
             let fraction = Vec::from_iter(has_fraction.then(|| Typed::of_text("subsec")));
             list.extend(fraction.clone());
             if is_instant {
@@ -80,14 +99,15 @@ impl Compiler<'_> {
         Ok(Typed::native(name, &list, kind))
     }
 
-    /// Continues a time and its modifiers on the clock of a zone. Also returns the time in UTC before
+    /// Continues a time and its modifiers on the clock of a zone. `first` is the modifier that may
+    /// name it. Also returns the time in UTC before
     /// the last of these modifiers.
     fn in_zone(
         &mut self,
         earlier: Vec<Typed>,
-        zone: &Typed,
+        (first, zone): (&Typed, &Typed),
         later: Vec<Typed>,
-        is_day: bool,
+        is_day: &str,
     ) -> Outcome<(Vec<Typed>, Typed)> {
         let evaluate = |list: Vec<Typed>| {
             Typed::native(
@@ -97,13 +117,13 @@ impl Compiler<'_> {
             )
         };
         let mut before = evaluate(earlier);
-        let local = if is_day {
-            before.clone()
-        } else {
-            self.apply(times::to_local, &[&before, zone], Type::TEXT)
-        };
-        let mut list = vec![local, self.apply(times::modifier_or_zone, &[zone], Type::TEXT)];
-        for modifier in later {
+        let mut local = self.apply(times::to_local, &[&before, zone], Type::TEXT);
+        if is_day != "0" {
+            local.sql = format!("iif({is_day}, {}, {})", before.sql, local.sql);
+        }
+        let mut list = vec![local, self.apply(times::modifier_or_zone, &[first], Type::TEXT)];
+        let mut later = later.into_iter().peekable();
+        while let Some(modifier) = later.next() {
             // A day follows the clock, and an hour has 60 minutes also while the clock is set.
             let is_of_clock = modifier.literal().is_some_and(|it| !times::is_exact_length(it));
             let modifier = self.modifier(modifier);
@@ -112,7 +132,10 @@ impl Compiler<'_> {
                 continue;
             }
             let on_clock = self.apply(times::only_if_exact::<false>, &[&modifier], Type::TEXT);
-            let local = evaluate([list, vec![on_clock]].concat());
+            let rounding =
+                later.next_if(|it| it.literal().is_some_and(|it| it.eq_ignore_ascii_case("floor")));
+            list.extend([on_clock].into_iter().chain(rounding));
+            let local = evaluate(list);
             let instant = self.apply(times::with_offset, &[&local, zone, &before], Type::DateTime);
             let exact = self.apply(times::only_if_exact::<true>, &[&modifier], Type::TEXT);
             before = evaluate(vec![self.time_value(instant, false), exact]);

@@ -82,6 +82,9 @@ pub(crate) fn convert(value: Value<'_>, from: &Type, to: &Type) -> Option<Held> 
             of_real(value.real()?, to)
         }
         _ => match value {
+            Value::Text(_) if *to == Type::Integer => read(value.text()?, to).or_else(|| {
+                convert(read(value.text()?, &Type::Decimal)?.view(), &Type::Decimal, to)
+            }),
             Value::Text(_) => read(value.text()?, to),
             Value::Real(real) => of_real(real, to),
             Value::Integer(_) | Value::Large(_) => of_integer(value, to),
@@ -127,9 +130,9 @@ pub(crate) fn read(text: &str, to: &Type) -> Option<Held> {
         },
         Type::Integer => return Held::integer(Some(trimmed.parse().ok()?)).ok(),
         Type::Real => return trimmed.parse::<f64>().ok().map(Held::from),
-        Type::Decimal => plain(trimmed)?,
+        Type::Decimal if !trimmed.starts_with('{') => plain(trimmed)?,
         Type::Duration => plain(trimmed.strip_suffix('s').unwrap_or(trimmed))?,
-        Type::Money | Type::Date if trimmed.starts_with('{') => {
+        Type::Decimal | Type::Money | Type::Date if trimmed.starts_with('{') => {
             return json::read(&trimmed.parse().ok()?, to);
         }
         Type::Money => {
@@ -143,16 +146,27 @@ pub(crate) fn read(text: &str, to: &Type) -> Option<Held> {
             return Held::integer(Some(number.or_else(|| text.parse().ok())?.into())).ok();
         }
         Type::Time | Type::DateTime => times::write(times::read(trimmed)?)?,
+        // A `Date` can lack its year or its day.
+        Type::Date
+            if let Some(parts @ ([0, 0..=12, 0..=31] | [0..=9999, 0..=12, 0])) =
+                times::split_date(trimmed) =>
+        {
+            times::join_date(parts)
+        }
         // The beginning of a date is its first day.
         Type::Date if trimmed.len() <= times::DATE_BYTES => {
             times::write(times::read(trimmed)?)?[..times::DATE_BYTES].to_owned()
         }
-        Type::Date => return None,
+        Type::Decimal | Type::Date => return None,
         Type::Bytes => return Some(Held::Blob(text.into())),
         Type::Json(_) => text.parse::<serde_json::Value>().ok().map(|_| text.to_owned())?,
-        Type::Null | Type::Text(_) | Type::Literal(_) | Type::Caller | Type::Any | Type::Mixed => {
-            text.to_owned()
-        }
+        Type::Null
+        | Type::Text(_)
+        | Type::Literal(_)
+        | Type::Caller
+        | Type::Digits
+        | Type::Any
+        | Type::Mixed => text.to_owned(),
     }))
 }
 
@@ -165,7 +179,7 @@ pub(crate) fn print(value: Value<'_>, from: &Type) -> Option<String> {
         }
         (Type::Duration, _) => {
             let (seconds, nanos) = decimal::to_nanos(value.text()?)?;
-            Duration { seconds, nanos }.to_string()
+            Some(Duration { seconds, nanos }).filter(|it| it.is_valid())?.to_string()
         }
         (_, Value::Integer(number)) => number.to_string(),
         (_, Value::Large(number)) => number.to_string(),

@@ -22,7 +22,7 @@ pub(crate) fn extracted(call: &Call<'_>) -> Outcome<Held> {
         (Value::Integer(_), Type::Integer) => return Ok(call.arguments[0].hold()),
         (Value::Integer(number), _) => number.into(),
         (Value::Real(real), _) => real.into(),
-        (Value::Text(text @ [b'{', ..]), Type::Decimal | Type::Money | Type::Date) => {
+        (Value::Text(text @ [b'{', ..]), Type::Decimal | Type::Real | Type::Money | Type::Date) => {
             let message = format!("a stored {} in JSON is malformed; correct its row", call.to);
             let value = serde_json::from_slice(text).ok().and_then(|it| read(&it, call.to));
             return value.ok_or_else(|| Refusal::platform(Code::FailedPrecondition, message));
@@ -49,7 +49,7 @@ pub(crate) fn read(json: &Json, to: &Type) -> Option<Held> {
     let text = |name: &str| json.get(name).map_or(Some(""), Json::as_str);
     match (json, to) {
         (Json::Null, _) => Some(Held::NULL),
-        (Json::Object(_), Type::Decimal) => {
+        (Json::Object(_), Type::Decimal | Type::Real) => {
             casts::read(Some(text("value")?).filter(|it| !it.is_empty()).unwrap_or("0"), to)
         }
         (Json::Object(_), Type::Money) => {
@@ -68,6 +68,7 @@ pub(crate) fn read(json: &Json, to: &Type) -> Option<Held> {
         (Json::String(text), Type::DateTime) => Some(Held::Text(text.clone())),
         (Json::String(text), _) => casts::read(text, to),
         (Json::Bool(flag), _) => casts::convert(Held::from(*flag).view(), &Type::Bool, to),
+        (Json::Number(number), Type::Integer) if number.as_f64()?.fract() != 0.0 => None,
         (Json::Number(number), _) => {
             let integer = number.as_i128().and_then(|it| Held::integer(Some(it)).ok());
             casts::convert(integer.or(number.as_f64().map(Held::from))?.view(), &Type::Any, to)

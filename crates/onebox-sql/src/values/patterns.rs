@@ -7,10 +7,9 @@ use crate::errors::invalid;
 use crate::limits::SQL_PATTERN_BYTES_MAX;
 use crate::value::Held;
 
-/// The steps between two payments.
-const STEPS_MAX: usize = 4_096;
-/// The instructions of SQLite that take as long as one step.
-const STEP_WORK: usize = 2;
+const STEPS_PER_PAYMENT: usize = 8;
+/// The instructions of SQLite that a step after a mismatch costs.
+const STEP_WORK: usize = 8;
 
 /// One element of a pattern.
 #[derive(Clone, Copy)]
@@ -90,12 +89,15 @@ fn matches<'p>(
         let max = SQL_PATTERN_BYTES_MAX;
         return Err(invalid(format!("a pattern of LIKE or GLOB exceeds {max} bytes; shorten it")));
     }
-    let (is_ascii, mut steps, mut last_many) = (text.is_ascii(), 0, None);
+    // The caller has paid for one pass over the text.
+    let mut paid_steps = text.len() + pattern.len() + 1;
+    let (is_ascii, mut last_many) = (text.is_ascii(), None);
     let is_match = loop {
-        steps += 1;
-        if steps == STEPS_MAX {
-            charge(std::mem::take(&mut steps) * STEP_WORK)?;
+        if paid_steps == 0 {
+            charge(STEPS_PER_PAYMENT * STEP_WORK)?;
+            paid_steps = STEPS_PER_PAYMENT;
         }
+        paid_steps -= 1;
         let mut letters = text.chars();
         let (from, rest) = match (next(pattern), letters.next()) {
             (None, None) | (Some((Element::Many, "")), _) => break true,
@@ -123,7 +125,7 @@ fn matches<'p>(
         (text, pattern) = (&from[skipped..], rest);
         last_many = Some((text, pattern));
     };
-    charge(steps * STEP_WORK).map(|()| is_match.into())
+    Ok(is_match.into())
 }
 
 impl Element<'_> {

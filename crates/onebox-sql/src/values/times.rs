@@ -87,7 +87,13 @@ pub(crate) fn check_modifier(modifier: &str) -> Outcome<()> {
             // A shift like `+05:30`, `+0001-02-03` or both.
             let shape = text.replace(|it: char| it.is_ascii_digit(), "0");
             let shape = shape.strip_prefix(['+', '-']).unwrap_or(&shape);
-            shape.starts_with("00:00") || shape.starts_with("0000-00-00")
+            let parts =
+                text.split(['+', '-', ':', ' ', '.']).filter_map(|it| it.parse::<u32>().ok());
+            let is_within = |ends: &[u32]| parts.zip(ends).all(|(part, end)| part < *end);
+            match shape.starts_with("0000-00-00") {
+                true => is_within(&[10_000, 12, 31, 24, 60, 60]),
+                false => shape.starts_with("00:00") && is_within(&[25, 60, 60]),
+            }
         }
         _ => WORDS.contains(&&text[..]),
     };
@@ -107,6 +113,11 @@ pub(crate) fn modifier(call: &Call<'_>) -> Outcome<Held> {
 /// Like [`modifier`], but a zone becomes a modifier without an effect.
 pub(crate) fn modifier_or_zone(call: &Call<'_>) -> Outcome<Held> {
     if zone(call.text(0)?).is_some() { Ok(Held::Text(NO_EFFECT.into())) } else { modifier(call) }
+}
+
+/// Returns the second modifier if it is a zone, and otherwise the first one.
+pub(crate) fn either_zone(call: &Call<'_>) -> Outcome<Held> {
+    Ok(call.arguments[usize::from(zone(call.text(1)?).is_some())].hold())
 }
 
 /// Returns true for a modifier that adds hours, minutes or seconds.

@@ -153,12 +153,17 @@ fn a_translation_has_limits() {
     let nested = |open: &str, close: &str, depth| {
         format!("select {}data ->> 'amount'{} from events", open.repeat(depth), close.repeat(depth))
     };
+    let tables = (1..40)
+        .map(|it| format!(", t{it}(o) as (select json_object('x', o, 'y', o) from t{})", it - 1));
+    let doubled =
+        format!("with t0(o) as (select 1){} select o from t39", String::from_iter(tables));
     let chain = format!("select 1 where {}", ["1 = 2"; 901].join(" or "));
     for (query, expected) in [
         (nested("nullif(", ", 1)", 25), "too complex"),
         (nested("(", ")", 201), "nested over 200 deep"),
         (nested("", " + 1", 20_000), "nested over 200 deep"),
         (chain, "chains over 900"),
+        (doubled, "too complex"),
         ("select decimal('1e999') * 10".to_owned(), "more than 1000 digits"),
     ] {
         let message = three_sales().run(&query).unwrap_err().message;

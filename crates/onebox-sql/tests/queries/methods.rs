@@ -40,7 +40,7 @@ impl Method {
              import 'things.proto'; import 'sales.proto'; import 'onebox/options.proto';
              import 'google/protobuf/timestamp.proto'; import 'google/protobuf/duration.proto';
              import 'google/type/date.proto'; import 'google/type/decimal.proto';
-             import 'google/type/money.proto';
+             import 'google/type/money.proto'; import 'google/protobuf/struct.proto';
              service Shop {{ rpc Ask(Request) returns (Response) {{
                option (onebox.method).sql = {{ {field} full_scan: true select: {select:?} }};
              }} }}
@@ -181,6 +181,12 @@ fn each_type_fills_its_field() {
             "json_object('colour', colour, 'sold', id = 7, 'tags', tags, 'code', x'00ff')",
             json!({ "colour": "GREEN", "sold": true, "tags": ["a"], "code": "AP8=" }),
         ),
+        (
+            "google.protobuf.Struct",
+            "json_object('n', id * 1.19, 'day', date(at))",
+            json!({ "n": 8.33, "day": "2026-07-01" }),
+        ),
+        ("int32", "strftime('%m', at)", json!(7)),
         ("bool", "id not between :caller and :caller", json!(true)),
     ] {
         let method = Method::new(
@@ -339,4 +345,25 @@ fn patterns_and_sorts_pay_for_their_steps() {
     ] {
         assert!(cost(rest) > 3 * plain, "{rest}: {} after {plain}", cost(rest));
     }
+}
+
+#[test]
+fn a_parameter_can_have_the_name_of_a_keyword() {
+    let select = "select json_group_array(id) as it from (select id from things order by id limit :offset, :limit)";
+    let method =
+        Method::new("int32 limit = 1; int32 offset = 2;", "repeated int32 it = 1;", select);
+    let things = Things::new((1..7).map(|id| json!({ "id": id })));
+    assert_eq!(
+        method.run(&things, &json!({ "offset": 1, "limit": 3 })).unwrap().0["it"],
+        json!([2, 3, 4])
+    );
+}
+
+#[test]
+fn stored_pages_of_distinct_rows_in_another_order_have_each_row_once() {
+    let method =
+        Method::new(PAGE_REQUEST, PAGE_RESPONSE, "select distinct shelf from things order by id");
+    assert!(method.queries.check("Ask").unwrap_err().message.contains("DISTINCT sorts only"));
+    let things = Things::new((0..9).map(|id| json!({ "id": id, "shelf": id % 3 })));
+    assert_eq!(method.walk(&things, 2).0, json!([[0], [1], [2]]));
 }

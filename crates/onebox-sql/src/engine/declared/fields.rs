@@ -55,6 +55,7 @@ pub(super) fn misfit(from: &Type, to: &Type, depth: usize) -> Option<String> {
         (Bool | Integer, Bool | Integer | Real | Decimal | Duration | Enum(_))
         | (Caller, Integer) => true,
         (Decimal | Duration, Real | Decimal | Duration) | (DateTime | Date, Time) => true,
+        (Type::Digits, Integer | Real | Decimal) => true,
         (Type::Json(Shape::Object(_)), Decimal | Money | Date) => true,
         (_, Text(_)) => !matches!(from, Bool | Integer | Real | Type::Bytes),
         _ => false,
@@ -78,10 +79,8 @@ pub(super) fn convert(
         let mut json = match (from, value.text()) {
             (Type::Json(_) | Type::Literal(_), Some(text)) if let Ok(json) = text.parse() => json,
             (_, Some(text)) if *shape != Shape::Unknown => text.parse().ok()?,
-            _ => json::write(
-                value,
-                if matches!(from, Type::Literal(_)) { &Type::TEXT } else { from },
-            )?,
+            _ if *from == Type::Date => json::scalar(value, from)?,
+            _ => json::write(value, from)?,
         };
         adapt(&mut json, from, to)?;
         if let (Kind::Message(message), Shape::Message(_) | Shape::Unknown) = (field.kind(), shape)
@@ -137,11 +136,34 @@ fn single(kind: &Kind, value: Value<'_>, to: &Type) -> Option<Reflected> {
     })
 }
 
+/// Converts the decimals in JSON to the numbers of a `Struct`.
+fn loosen(json: &mut Json, from: &Type) {
+    match (json, from) {
+        (Json::Array(items), Type::Json(Shape::List(item))) => {
+            items.iter_mut().for_each(|it| loosen(it, item))
+        }
+        (Json::Object(members), Type::Json(Shape::Map(entry))) => {
+            members.values_mut().for_each(|it| loosen(it, &entry.1))
+        }
+        (Json::Object(members), Type::Json(Shape::Object(known))) => {
+            known
+                .iter()
+                .for_each(|(name, kind)| _ = members.get_mut(name).map(|it| loosen(it, kind)));
+        }
+        (json, Type::Decimal) => {
+            let number = json::read(json, &Type::Real).and_then(|it| it.view().real());
+            *json = number.into();
+        }
+        _ => {}
+    }
+}
+
 /// Converts the JSON of one type to that of another. A value without a type is read as the new one.
 fn adapt(json: &mut Json, from: &Type, to: &Type) -> Option<()> {
     let own = if let Type::Json(shape) = from { shape } else { &Shape::Unknown };
     match (json, to) {
-        (Json::Null, _) | (_, Type::Json(Shape::Unknown)) => {}
+        (Json::Null, _) => {}
+        (json, Type::Json(Shape::Unknown)) => loosen(json, from),
         (_, Type::Json(Shape::Message(_)) | Type::Text(_) | Type::Integer) if from == to => {}
         (Json::Array(items), Type::Json(Shape::List(item))) => {
             // A `LEFT JOIN` without a match gives `[null]`.
