@@ -5,10 +5,11 @@
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
-use onebox_service::amount_keys::{is_amount, take_amount};
-use onebox_service::keyspace::unpack_first as next;
+use onebox_service::amount_keys::{append_message, is_amount, take_amount};
+use onebox_service::keyspace::{describe_fields, unpack_first as next};
 use onebox_service::money::{self, Money};
 use onebox_service::service::TableInfo;
+use prost_reflect::prost::Message;
 use prost_reflect::prost_types::Timestamp;
 use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage,
@@ -107,7 +108,7 @@ impl Layout {
         Ok(self.columns.iter().map(|column| column.cell(&row)).collect())
     }
 
-    /// Returns the cells of an encoded primary key. A decimal has no trailing zeros in its places.
+    /// Returns the cells of an encoded primary key.
     pub fn key_cells(&self, mut key: &[u8]) -> Result<Vec<Cell>, String> {
         let cell = |column: &Column| {
             let value = unpack(&column.field.kind(), &mut key)
@@ -162,8 +163,8 @@ fn type_of(field: &FieldDescriptor, is_key: bool) -> ColumnType {
         Kind::String | Kind::Enum(_) => ColumnType::Text,
         Kind::Bytes => ColumnType::Bytes,
         Kind::Message(it) if it.full_name() == FIELD_MASK => ColumnType::Text,
-        Kind::Message(it) if is_amount(it.full_name()) => ColumnType::Json,
-        // The time types have microseconds, in which two keys could be equal.
+        // The time types have microseconds, in which two keys could be equal. An amount needs one
+        // spelling, in one column.
         Kind::Message(_) if is_key => ColumnType::Text,
         Kind::Message(it) if it.full_name() == "google.protobuf.Timestamp" => ColumnType::Time,
         Kind::Message(it) => wrapped_field(&it).map_or(ColumnType::Json, |it| type_of(&it, false)),
@@ -212,6 +213,11 @@ impl Column {
                     Ok(serde_json::Value::String(paths)) => Cell::Text(paths),
                     Ok(_) | Err(_) => Cell::Null,
                 }
+            }
+            Value::Message(amount) if self.is_key && is_amount(amount.descriptor().full_name()) => {
+                let (name, mut key) = (amount.descriptor().full_name().to_owned(), Vec::new());
+                append_message(&name, Some(&amount.encode_to_vec()), &mut key);
+                Cell::Text(describe_fields(&key).trim_matches(['(', ')']).to_owned())
             }
             Value::Message(time) if self.kind != ColumnType::Json => {
                 let time: Timestamp = time.transcode_to().unwrap_or_default();

@@ -3,6 +3,7 @@
 use onebox::check_specs;
 use onebox::prelude::*;
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition};
 
 use self::generated::google_type::{Decimal, Money};
 use self::generated::{
@@ -50,6 +51,12 @@ fn sizes() -> Vec<Size> {
         size("-0.75", None, &[]),
         size("2.000", Some(Money::of("EUR", 10)), &[".1"]),
     ]
+}
+
+fn with_malformed_fields() -> Vec<Size> {
+    let mut sizes = sizes();
+    sizes[3] = size("-0.75", Some(Money { units: 1, ..Money::default() }), &["19,90"]);
+    sizes
 }
 
 fn taken() -> Vec<Size> {
@@ -125,6 +132,10 @@ impl Query for Report {
         let rates = Some(Decimal::of("0.0700"));
         vec![
             given("keys have the order of values").when(ReportRequest {}).returns(report()),
+            spec("an old event with malformed amounts applies, and they are in no range")
+                .given([Offered { sizes: with_malformed_fields() }])
+                .when(ReportRequest {})
+                .returns(report()),
             given("a declared get finds an equal value")
                 .when(GetSizeRequest { liters: Some(Decimal::of(2)) })
                 .returns(sizes().remove(4)),
@@ -171,6 +182,57 @@ fn a_script_has_amounts_in_keys_and_calculates() {
     assert_eq!(get("/sizes?rates.value=0.0700")["sizes"], json!(sizes()[1..2]));
     let rows = get("/onebox/v1/admin/rows?table=sizes&index=by_price&where.price=2.50+USD");
     assert_eq!(rows["rows"][0]["row"]["liters"]["value"], "0.5");
+    let query = json!({ "query": "select liters from sizes where liters > 0.5 order by liters" });
+    let selected = connection.succeed(&Request::post("/onebox/v1/admin/sql", &query));
+    assert_eq!(selected["rows"], json!([["2.000"], ["10"]]));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_script_can_catch_a_calculation_without_a_result() {
+    let (_turn, project) = (turn(), Project::of(FOLDER, "failed-calculations"));
+    let attempts = r#"return { lines: [
+      () => decimal.add(0.1, 1),
+      () => decimal.of("1,5"),
+      () => decimal.divide(1, undefined),
+      () => decimal.add(money.of("EUR", 1), 1),
+      () => money.add(money.of("EUR", 1), money.of("USD", 1)),
+    ].map((it) => { try { return it().value } catch (error) { return `${error}` } }) };"#;
+    project.edit("src/prices.ts", "return { lines };", attempts);
+    let report = project.serve(&[], &[]).connect().succeed(&Request::get("/report"));
+    let expected = [
+        "RangeError: only a safe integer is exact; pass a text like \"0.19\"",
+        "RangeError: decimal.of(): a decimal must be a number like \"-12.50\"",
+        "RangeError: decimal.divide(): the divisor must not be 0",
+        "TypeError: the operand must be a Decimal, a text or an integer",
+        "RangeError: money.add(): both amounts must have the same currency",
+    ];
+    assert_eq!(report["lines"], json!(expected));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_mirror_has_one_row_for_all_spellings_of_a_key() {
+    let (_turn, project) = (turn(), Project::of(FOLDER, "mirrored-amounts"));
+    let put = "rows.sizes.put({ liters, price, rates })";
+    project.edit("src/prices.ts", put, &format!("price ? {put} : rows.sizes.delete(liters!)"));
+    let server = project.serve(&["--data", "data"], &[]);
+    let mut mirror = project.command(&[]);
+    mirror.args("mirror --to bi.sqlite --at data".split(' '));
+    let _mirror = Server::launch(mirror);
+    let mirrored = || {
+        let database = rusqlite::Connection::open(project.path("bi.sqlite")).ok()?;
+        let sql = "select group_concat(liters || ':' || price, ' ' order by price) from sizes";
+        database.query_row(sql, [], |row| row.get::<_, String>(0)).ok()
+    };
+    let euros = |amount| Some(Money::of("EUR", amount));
+    for (sizes, expected) in [
+        ([size("1.0", euros(1), &[]), size("2.50", euros(2), &[])], "1:1 2.5:2"),
+        ([size("1.00", euros(3), &[]), size("25e-1", None, &[])], "1:3"),
+    ] {
+        server.connect().succeed(&offer(sizes.into()));
+        await_condition(expected, || mirrored().is_some_and(|rows| rows == expected));
+    }
 }
 
 #[test]

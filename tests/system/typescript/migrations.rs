@@ -381,6 +381,21 @@ fn a_finished_migration_needs_no_edit_and_its_replaced_table_never_returns() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_decimal_in_a_key_needs_format_7() {
+    let (_turn, site) = (turn(), Site::of_fixture("finished-2027"));
+    let table = r#"import "google/type/decimal.proto";
+        message Rate {
+          option (onebox.table) = { id: 90 name: "rates" key: ["rate"] };
+          google.type.Decimal rate = 1;
+        }"#;
+    site.project.write(PROTO, &(site.read(PROTO) + table));
+    check_error(site.run("push"), "Decimal or Money in a key or an index, needs format 7");
+    site.run("cluster format activate").unwrap();
+    site.run("push").unwrap();
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn the_first_push_over_edition_2026_changes_tables_and_names_its_losses() {
     let (_turn, site) = (turn(), Site::of_fixture("finished-2026"));
     assert!(site.read(LOCK).contains("edition 2027 since_version 3"));

@@ -7,7 +7,7 @@ const hasOnly = (value, ...fields) =>
 const operands = {
   number(value = 0) {
     if (typeof value === "number" && !Number.isSafeInteger(value)) {
-      throw new RangeError('a number with a fraction is not exact; pass a text like "0.19"');
+      throw new RangeError('only a safe integer is exact; pass a text like "0.19"');
     }
     if (["string", "number", "bigint"].includes(typeof value)) return [`${value}`];
     if (hasOnly(value, "value")) return [value.value ?? ""];
