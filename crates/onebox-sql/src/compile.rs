@@ -93,6 +93,10 @@ struct Compiler<'c> {
     is_placed: bool,
     /// The names of the tables in the translation, in lower case.
     aliases: BTreeSet<String>,
+    /// The texts of the dates in a zone. Their midnight is not that of UTC.
+    local_dates: BTreeSet<String>,
+    /// A column of a subquery depends on the time.
+    has_inner_clock: bool,
     depth: usize,
     select_depth: usize,
     /// The bytes of all texts so far.
@@ -110,6 +114,8 @@ pub(crate) fn compile(text: &str, environment: &Environment<'_>) -> Outcome<Prog
         facts: Facts::default(),
         is_placed: false,
         aliases: BTreeSet::new(),
+        local_dates: BTreeSet::new(),
+        has_inner_clock: false,
         depth: 0,
         select_depth: 0,
         bytes: 0,
@@ -119,7 +125,11 @@ pub(crate) fn compile(text: &str, environment: &Environment<'_>) -> Outcome<Prog
     if let Some(names) = syntax::column_names(text, select, &columns) {
         columns.iter_mut().zip(names).for_each(|(column, name)| column.name = name);
     }
-    let template = environment.is_paged.then(|| statement.template()).transpose()?;
+    // The sort keys of a row must stay the same from page to page.
+    let is_moving = |key: &Typed| {
+        compiler.reads_clock(key) || (compiler.has_inner_clock && key.sql.contains(".column"))
+    };
+    let template = environment.is_paged.then(|| statement.template(is_moving)).transpose()?;
     let sql = template.as_ref().map_or_else(|| statement.sql(), |it| it.with_condition("1"));
     Ok(Program {
         sql: format!("{explain}{sql}"),
@@ -184,6 +194,15 @@ impl Compiler<'_> {
         let texts = Vec::from_iter(arguments.iter().map(|it| &*it.sql)).join(", ");
         let sql = format!("{}({position}, {texts})", OPERATION.to_string_lossy());
         Typed::derived(sql, to, arguments.iter().copied())
+    }
+
+    fn reads_clock(&self, value: &Typed) -> bool {
+        let parameter =
+            self.environment.parameters.and_then(|all| all.iter().position(|it| it.name == "now"));
+        parameter.is_some_and(|at| {
+            value.sql.contains(&format!("?{}", at + 1))
+                || value.sql.to_lowercase().contains("'now'")
+        })
     }
 
     fn mistake(&mut self, message: impl Into<String>) {

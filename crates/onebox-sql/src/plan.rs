@@ -116,16 +116,25 @@ fn plan(index: &Index, wanted: &Wanted) -> Option<Plan> {
     if free.iter().any(|it| it.is_list) {
         return None;
     }
-    if let Some(next) = free.first() {
-        conditions.extend(find(next, &[Operator::Above, Operator::AtLeast]));
-        conditions.extend(find(next, &[Operator::Below, Operator::AtMost, Operator::IsNull]));
+    // Each side can have several bounds, such as that of a filter and that of a page.
+    let mut bounded_sides = 0;
+    for side in [
+        &[Operator::Above, Operator::AtLeast][..],
+        &[Operator::Below, Operator::AtMost, Operator::IsNull],
+    ] {
+        let (before, next) = (conditions.len(), free.first().filter(|it| it.has_equality));
+        let is_bound = |it: &&Condition| {
+            next.is_some_and(|next| next.column == it.column) && side.contains(&it.operator)
+        };
+        conditions.extend(wanted.conditions.iter().filter(is_bound));
+        bounded_sides += i32::from(conditions.len() > before);
     }
     let equal_rows = match fixed.len() {
         _ if free.is_empty() => 0.0,
         0 => TABLE_ROWS,
         columns => EQUAL_ROWS / (columns as f64).powi(3),
     };
-    let rows = 1.0 + equal_rows * BOUND_SHARE.powi((conditions.len() - fixed.len()) as i32);
+    let rows = 1.0 + equal_rows * BOUND_SHARE.powi(bounded_sides);
     let is_count = index.serves_counts
         && wanted.uses_only_key
         && wanted.conditions.is_empty()

@@ -157,7 +157,9 @@ impl Type {
             (Caller | Digits, Literal(_)) => return Some(Type::TEXT),
             (DateTime, Date) => return Some(Time),
             (Json(own), Json(others)) => return own.common(others).map(Json),
-            (_, Null) | (Mixed, _) => true,
+            // SQLite would sort the text of a decimal after all numbers.
+            (Any | Mixed, Decimal) => false,
+            (_, Null) | (Mixed, _) | (Decimal, Any | Mixed) => true,
             (Any, _) => *other != Mixed,
             (Null, _) => false,
             (_, Literal(_)) | (Integer, Bool | Caller) | (Time, DateTime | Date) => true,

@@ -10,8 +10,8 @@ use super::syntax::without_parentheses;
 use super::{Compiler, Typed};
 use crate::errors::invalid;
 use crate::types::Type;
-use crate::values::casts;
-use crate::values::times::DATE_BYTES;
+use crate::values::times::{self, DATE_BYTES};
+use crate::values::{arithmetic, casts};
 
 /// One value, or a row of them.
 pub(super) struct Operand {
@@ -41,7 +41,42 @@ impl Operand {
     }
 }
 
+/// Returns true for a date, and for a literal without a zone.
+pub(super) fn is_local(kind: &Type) -> bool {
+    match kind {
+        Type::Literal(texts) => texts.iter().all(|it| times::is_without_zone(it)),
+        other => *other == Type::Date,
+    }
+}
+
 impl Compiler<'_> {
+    /// Returns the comparison of an operand with one other, or with the two of `BETWEEN`. Money is
+    /// neither less nor more than that of another currency.
+    pub(super) fn comparison(
+        &mut self,
+        mut operands: Vec<Operand>,
+        operator: &str,
+    ) -> Outcome<String> {
+        let operators = if operands.len() == 3 { &[">=", "<="][..] } else { &[operator] };
+        let texts = self.align_operands(&mut operands, operators)?;
+        let mut sql = format!("{} {operator} {}", texts[0], texts[1..].join(" AND "));
+        if !matches!(operator, "=" | "<>" | "IS" | "IS NOT")
+            && operands[0].values.iter().any(|it| it.kind == Type::Money)
+        {
+            if operands[0].values.len() > 1 {
+                self.mistake("a row with money has no order; compare its values one by one");
+            }
+            let values = Vec::from_iter(texts.into_iter().map(|it| Typed::new(it, Type::Money)));
+            for other in values[1..].iter().filter(|_| operands[0].values.len() == 1) {
+                sql += &format!(
+                    " AND {}",
+                    self.apply(arithmetic::has_same_currency, &[&values[0], other], Type::Bool).sql
+                );
+            }
+        }
+        Ok(format!("({sql})"))
+    }
+
     pub(super) fn operand(&mut self, expression: &Expr<'_>, scope: &Scope<'_>) -> Outcome<Operand> {
         match without_parentheses(expression) {
             Expr::Parenthesized(items) => {
@@ -69,18 +104,22 @@ impl Compiler<'_> {
         format!("({} {operator} {})", pair[0].sql(), pair[1].sql())
     }
 
-    /// Returns the texts of operands that can be compared. The first one meets each other one with an
-    /// operator, and the last operator repeats.
-    pub(super) fn comparable(
+    /// Returns the texts of operands that can be tested for equality.
+    pub(super) fn comparable(&mut self, mut operands: Vec<Operand>) -> Outcome<Vec<String>> {
+        self.align_operands(&mut operands, &["="])
+    }
+
+    /// The first operand meets each other one with an operator, and the last operator repeats.
+    fn align_operands(
         &mut self,
-        mut operands: Vec<Operand>,
+        operands: &mut [Operand],
         operators: &[&str],
     ) -> Outcome<Vec<String>> {
         let width = operands[0].values.len();
         if operands.iter().any(|it| it.values.len() != width) {
             return Err(invalid("both sides of a comparison need as many columns"));
         }
-        (0..width).for_each(|at| self.align_column(&mut operands, at, operators));
+        (0..width).for_each(|at| self.align_column(operands, at, operators));
         Ok(operands.iter().map(Operand::sql).collect())
     }
 
@@ -91,9 +130,25 @@ impl Compiler<'_> {
             let operator = operators[position.min(operators.len() - 1)];
             self.check_operator(operator, (&kinds[0], other), &kind);
         }
+        // Beside a date or a text without a zone, the result of `datetime` is the time of its clock.
+        let is_on_clock = kind == Type::Time
+            && kinds.iter().any(is_local)
+            && kinds.iter().all(|it| is_local(it) || *it == Type::DateTime);
         for value in operands.iter_mut().map(|it| &mut it.values[at]) {
-            let is_foreign =
-                value.kind.common(&kind).as_ref() != Some(&kind) && !value.kind.is_number();
+            if is_on_clock && value.kind == Type::DateTime {
+                *value = self.apply(times::without_offset, &[value], Type::DateTime);
+            } else if kinds.contains(&Type::Time) && self.local_dates.contains(&value.sql) {
+                self.mistake(
+                    "this date would begin at midnight in UTC; write datetime(..., 'start of day')",
+                );
+            } else if matches!((&value.kind, &kind), (Type::Date | Type::DateTime, Type::Text(_))) {
+                self.mistake(format!(
+                    "a {0} and a text do not fit; change the field, or use cast(x as {0})",
+                    value.kind
+                ));
+            }
+            let is_foreign = value.kind.is_untyped()
+                || (value.kind.common(&kind).as_ref() != Some(&kind) && !value.kind.is_number());
             *value = match &kind {
                 _ if kind.is_untyped() || casts::is_free(&value.kind, &kind) => {
                     self.convert(value.clone(), &kind)
@@ -118,7 +173,11 @@ impl Compiler<'_> {
             Type::Null => self.meet(kinds.iter()),
             Type::DateTime if has_literal => Type::Time,
             // The types do not fit. SQLite would read a text beside a number as a number.
-            Type::Any => typed.clone().find(|it| it.is_number()).cloned().unwrap_or(Type::TEXT),
+            Type::Any => typed
+                .clone()
+                .find(|it| it.is_number() || **it == Type::Time)
+                .cloned()
+                .unwrap_or(Type::TEXT),
             kind => kind,
         };
         if kind == Type::Mixed && kinds.iter().filter(|it| **it != Type::Null).count() > 1 {
@@ -138,9 +197,6 @@ impl Compiler<'_> {
     fn check_operator(&mut self, operator: &str, (left, right): (&Type, &Type), common: &Type) {
         if operator.contains(['<', '>']) && operator != "<>" {
             self.check_order(common);
-            if *common == Type::Money {
-                self.mistake("money of two currencies has no order; compare decimal(x)");
-            }
         }
         // A period is a day or more beside a time, and a month or more beside a date.
         let bytes_max = match common {

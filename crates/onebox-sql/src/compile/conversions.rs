@@ -2,7 +2,7 @@
 
 use super::syntax::quoted_text;
 use super::{Compiler, Typed};
-use crate::types::Type;
+use crate::types::{Shape, Type};
 use crate::value::Held;
 use crate::values::{arithmetic, casts};
 
@@ -38,17 +38,20 @@ pub(crate) fn explain_literal(text: &str, kind: &Type) -> String {
     let example = match kind {
         Type::Enum(values) => {
             let names = Vec::from_iter(values.values().map(|it| format!("'{}'", it.name())));
-            format!("write one of {}", names.join(", "))
+            format!("write one of {}, or cast the enum to a text", names.join(", "))
         }
         Type::Time | Type::DateTime => "write a time like '2026-03-01T09:30:00Z'".to_owned(),
         Type::Date => "write a date like '2026-03-01'".to_owned(),
         Type::Duration => "write seconds like '90s'".to_owned(),
         Type::Money => "write an amount like '9.50 EUR'".to_owned(),
-        Type::Json(_) => "write JSON".to_owned(),
+        Type::Json(Shape::List(_)) => {
+            "write JSON, or find an item with contains(list, item)".to_owned()
+        }
+        Type::Json(_) => "write JSON, or take a member with ->>".to_owned(),
         Type::Integer => {
             "write digits like 1200, or a number like 1200.5 without quotes".to_owned()
         }
-        _ => "write a number like 1200.5, or cast the other value to a text".to_owned(),
+        _ => "write a number like 1200.5; `||` joins texts".to_owned(),
     };
     format!("'{text:.40}' is no {kind}; {example}")
 }
@@ -56,7 +59,11 @@ pub(crate) fn explain_literal(text: &str, kind: &Type) -> String {
 fn explain_types(own: &Type, other: &Type) -> String {
     let has = |test: fn(&Type) -> bool| test(own) || test(other);
     let advice = if has(|it| *it == Type::Money) {
-        "decimal(x) is the amount of money"
+        "write money like '0 EUR', or use its amount decimal(x)"
+    } else if has(|it| matches!(it, Type::Json(Shape::List(_)))) {
+        "find an item with contains(list, item), or read the items with json_each(list)"
+    } else if own.is_text() && other.is_text() {
+        "one value has only one collation"
     } else if has(|it| matches!(it, Type::Time | Type::DateTime | Type::Date))
         && has(Type::is_number)
     {
@@ -84,8 +91,7 @@ impl Compiler<'_> {
         let literal = Type::Literal(texts.into());
         let common = common.common(&literal).unwrap_or(Type::Any);
         match (unfit_literal(&literal, &common), &common) {
-            // The text of `datetime` has another form than that of a time.
-            (_, Type::DateTime) | (Some(_), Type::Date) => Type::TEXT,
+            (Some(_), Type::DateTime | Type::Date) => Type::TEXT,
             (Some(text), _) => {
                 self.mistake(explain_literal(text, &common));
                 Type::Any

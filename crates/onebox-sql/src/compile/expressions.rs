@@ -143,14 +143,7 @@ impl Compiler<'_> {
             Expr::Between { lhs, not, start, end } => {
                 let operands =
                     Outcome::from_iter([lhs, start, end].map(|it| self.operand(it, scope)))?;
-                let texts = self.comparable(operands, &[">=", "<="])?;
-                return Ok(format!(
-                    "{} {}BETWEEN {} AND {}",
-                    texts[0],
-                    negation(not),
-                    texts[1],
-                    texts[2]
-                ));
+                return Ok(format!("{}{}", negation(not), self.comparison(operands, "BETWEEN")?));
             }
             Expr::InList { lhs, not, rhs } => {
                 let items = rhs.unwrap_or(&[]);
@@ -160,7 +153,7 @@ impl Compiler<'_> {
                     let operands =
                         [*lhs].into_iter().chain(items).map(|it| self.operand(it, scope));
                     let operands = operands.collect::<Outcome<_>>()?;
-                    let texts = self.comparable(operands, &["="])?;
+                    let texts = self.comparable(operands)?;
                     return Ok(format!(
                         "{} {}IN ({})",
                         texts[0],
@@ -183,7 +176,7 @@ impl Compiler<'_> {
             }
         };
         let operands = vec![self.operand(lhs, scope)?, set];
-        let texts = self.comparable(operands, &["="])?;
+        let texts = self.comparable(operands)?;
         Ok(format!("{} {}IN {}", texts[0], negation(not), texts[1]))
     }
 
@@ -326,10 +319,14 @@ impl Compiler<'_> {
             Expr::Id(word) if symbol.starts_with("IS") && truth_of(word.0).is_some() => {
                 format!("({} {symbol} {})", self.condition(left, scope)?, word.0)
             }
-            _ => {
+            right => {
                 let operands = vec![self.operand(left, scope)?, self.operand(right, scope)?];
-                let texts = self.comparable(operands, &[symbol])?;
-                format!("({} {symbol} {})", texts[0], texts[1])
+                if *right == Expr::Literal(Literal::Null) && !symbol.starts_with("IS") {
+                    self.mistake(
+                        "a comparison with NULL is never true; write IS NULL or IS NOT NULL",
+                    );
+                }
+                self.comparison(operands, symbol)?
             }
         };
         Ok(Typed::new(sql, Type::Bool))
@@ -476,7 +473,7 @@ impl Compiler<'_> {
             Some(base) => {
                 let operands = [base].into_iter().chain(tests).map(|it| self.operand(it, scope));
                 let operands = operands.collect::<Outcome<_>>()?;
-                self.comparable(operands, &["="])?
+                self.comparable(operands)?
             }
             None => Outcome::from_iter(tests.map(|it| self.condition(it, scope)))?,
         };

@@ -10,7 +10,10 @@ use crate::types::{Shape, Type};
 use crate::values::{Function, arithmetic, lists, texts};
 
 pub(super) fn unknown_function(name: &str, count: usize) -> Refusal {
-    invalid(format!("the function {name} is not available with {count} arguments"))
+    invalid(format!(
+        "the function {name} is not available, or takes another number of arguments than {count}; \
+         the manual's page \"Types in SQL\" lists the functions"
+    ))
 }
 
 impl Compiler<'_> {
@@ -82,7 +85,7 @@ impl Compiler<'_> {
             ("unhex", 1..=2) => self.native(name, arguments, "t", Type::Bytes),
             ("unicode", 1) => self.native(name, arguments, "t", Type::Integer),
             ("char", _) => self.native(name, arguments, "i", Type::TEXT),
-            ("printf" | "format", 1..) => self.native(name, arguments, "tv", Type::TEXT),
+            ("printf" | "format", 1..) => self.printf(arguments),
             ("quote", 1) => self.native(name, arguments, "v", Type::TEXT),
             ("typeof", 1) => self.native(name, arguments, "v", Type::TEXT).impersonal(),
             ("zeroblob", 1) => self.native(name, arguments, "i", Type::Bytes),
@@ -120,6 +123,24 @@ impl Compiler<'_> {
         // A part of a text keeps its collation.
         let own = arguments.first().map(|it| &it.kind).filter(|it| matches!(it, Type::Text(_)));
         Typed::native(name, &arguments, own.filter(|_| kind == Type::TEXT).cloned().unwrap_or(kind))
+    }
+
+    /// Rounds each decimal for its `%.2f`. SQLite would round its float, which can be below the half.
+    fn printf(&mut self, mut arguments: Vec<Typed>) -> Typed {
+        let format =
+            arguments[0].literal().filter(|it| !it.contains('*')).unwrap_or("").replace("%%", "");
+        for (rest, value) in format.split('%').skip(1).zip(&mut arguments[1..]) {
+            let (flags, letters) = rest.split_at(rest.find(char::is_alphabetic).unwrap_or(0));
+            let places = flags.split_once('.').map_or(Some(6), |it| it.1.parse::<u8>().ok());
+            let is_exact = matches!(value.kind, Type::Decimal | Type::Money | Type::Duration);
+            if let Some(places) = places.filter(|_| is_exact && letters.starts_with('f')) {
+                *value = self.of_number(
+                    "round",
+                    vec![value.clone(), Typed::new(places.to_string(), Type::Integer)],
+                );
+            }
+        }
+        self.native("printf", arguments, "tv", Type::TEXT)
     }
 
     fn of_texts(&mut self, function: Function, arguments: Vec<Typed>) -> Typed {
@@ -187,7 +208,8 @@ impl Compiler<'_> {
             _ if has(&["blob", "bytes"]) => Type::Bytes,
             _ if has(&["real", "floa", "doub"]) => Type::Real,
             _ => {
-                let advice = "use integer, real, decimal, text, blob, date or timestamp";
+                let advice =
+                    "use integer, real, decimal, text, blob, date, timestamp, duration or money";
                 self.mistake(format!("there is no type {name}; {advice}"));
                 return self.number(value);
             }

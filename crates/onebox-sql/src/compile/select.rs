@@ -246,6 +246,7 @@ impl Compiler<'_> {
             }
             order.push(self.sort(term, position, value));
         }
+        self.has_inner_clock |= self.select_depth > 1 && row.iter().any(|it| self.reads_clock(it));
         arm.rows.push(row);
         Ok((arm, order))
     }
@@ -325,7 +326,8 @@ impl Compiler<'_> {
         self.place_mistake(|| format!("ORDER BY {}", term.expr));
         let is_descending = term.order == Some(SortOrder::Desc);
         let has_nulls_first = term.nulls.map_or(!is_descending, |it| it == NullsOrder::First);
-        Sort { position, value, is_descending, has_nulls_first, has_own_collation: false }
+        let text = term.expr.to_string();
+        Sort { text, position, value, is_descending, has_nulls_first, has_own_collation: false }
     }
 
     pub(super) fn check_order(&mut self, kind: &Type) {

@@ -28,6 +28,8 @@ pub(super) struct Arm {
 
 /// A term of `ORDER BY`.
 pub(super) struct Sort {
+    /// Its text in the query.
+    pub(super) text: String,
     /// The column of the result that has the value.
     pub(super) position: Option<usize>,
     pub(super) value: Typed,
@@ -53,6 +55,8 @@ pub(crate) struct Template {
 }
 
 pub(crate) struct SortKey {
+    /// Its text in the query.
+    pub(crate) text: String,
     /// Its text in the condition.
     pub(crate) sql: String,
     pub(crate) kind: Type,
@@ -144,19 +148,25 @@ impl Statement {
         format!("{}{}{order}{}", self.with, self.body(&[]), self.limit)
     }
 
-    pub(super) fn template(&self) -> Outcome<Template> {
+    pub(super) fn template(&self, is_moving: impl Fn(&Typed) -> bool) -> Outcome<Template> {
         if self.order.is_empty() || !self.limit.is_empty() {
             return Err(invalid(
                 "onebox divides this list into pages; end its statement with ORDER BY, without LIMIT",
             ));
         }
         let (first, mut hidden) = (&self.arms[0], Vec::new());
-        // The build refuses this, because a further column would change the rows. A stored bundle gets
-        // pages without keys, whose tokens count the earlier rows.
-        if first.is_distinct
-            && self.arms.len() == 1
-            && self.order.iter().any(|it| first.rows[0].iter().all(|own| own.sql != it.value.sql))
-        {
+        // A further column would change the rows of `DISTINCT`. Only a stored bundle has such an order.
+        let is_foreign = |key: &Typed| {
+            first.is_distinct
+                && self.arms.len() == 1
+                && first.rows[0].iter().all(|it| it.sql != key.sql)
+        };
+        let moves_in_arm =
+            |at: usize| self.arms.iter().flat_map(|it| &it.rows).any(|row| is_moving(&row[at]));
+        if self.order.iter().any(|it| {
+            is_foreign(&it.value) || is_moving(&it.value) || it.position.is_some_and(moves_in_arm)
+        }) {
+            // Without keys, a token counts the earlier rows.
             let before = format!("SELECT * FROM ({}) WHERE ", self.sql());
             return Ok(Template { before, after: String::new(), keys: Vec::new() });
         }
@@ -177,7 +187,14 @@ impl Statement {
             order.push(sort.with_direction(if is_wrapped { &outer } else { &number }));
             let sql = if is_wrapped { outer } else { sort.value.keyed() };
             let Sort { is_descending, has_nulls_first, .. } = *sort;
-            keys.push(SortKey { sql, kind, position, is_descending, has_nulls_first });
+            keys.push(SortKey {
+                text: sort.text.clone(),
+                sql,
+                kind,
+                position,
+                is_descending,
+                has_nulls_first,
+            });
         }
         let continued = |keyword: &str, own: &str| match own {
             "" => format!(" {keyword} "),

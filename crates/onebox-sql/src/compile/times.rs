@@ -3,6 +3,7 @@
 
 use onebox_service::Outcome;
 
+use super::comparisons::is_local;
 use super::conversions::explain_literal;
 use super::{Compiler, Typed};
 use crate::types::Type;
@@ -61,9 +62,16 @@ impl Compiler<'_> {
         let position =
             modifiers.iter().position(is_zone).or_else(|| modifiers.iter().position(may_be_zone));
         let mut later = position.map(|at| modifiers.split_off(at)).unwrap_or_default();
+        let is_start =
+            |it: &Typed| it.literal().is_some_and(|it| it.to_lowercase().starts_with("start of"));
+        let is_named = later.first().is_some_and(is_zone);
+        if is_named && !is_local(&value.kind) && modifiers.iter().any(is_start) {
+            self.mistake("'start of' before the zone is that of UTC; name the zone first");
+        }
+        self.check_format(format.as_ref());
         // A date has no moment that a zone could shift.
         let is_day = match &value.kind {
-            Type::Date => "1".to_owned(),
+            kind if is_local(kind) => "1".to_owned(),
             kind if kind.is_text() || kind.is_untyped() => {
                 format!("{} GLOB '????-??-??'", value.sql)
             }
@@ -96,7 +104,20 @@ impl Compiler<'_> {
             }
         }
         list.splice(..0, format.map(|it| self.text(it)));
-        Ok(Typed::native(name, &list, kind))
+        let result = Typed::native(name, &list, kind);
+        if is_named && name == "date" {
+            self.local_dates.insert(result.sql.clone());
+        }
+        Ok(result)
+    }
+
+    /// SQLite would return NULL for a letter that it lacks.
+    fn check_format(&mut self, format: Option<&Typed>) {
+        const LETTERS: &str = "deFfGgHIjJklmMpPRsSTuUVwWY";
+        let format = format.and_then(Typed::literal).unwrap_or("").replace("%%", "");
+        if format.split('%').skip(1).any(|it| !it.starts_with(|it| LETTERS.contains(it))) {
+            self.mistake(format!("strftime has only these letters after %: {LETTERS}"));
+        }
     }
 
     /// Continues a time and its modifiers on the clock of a zone. `first` is the modifier that may

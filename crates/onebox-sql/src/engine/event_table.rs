@@ -185,10 +185,10 @@ fn sequences(plan: &Plan, arguments: &[Value<'_>]) -> RangeInclusive<u64> {
         let Some(number) = number.map(|number| number.max(0).unsigned_abs()) else { continue };
         match condition.operator {
             Operator::Equal => (first, last) = (number, number),
-            Operator::Above => first = number + 1,
-            Operator::AtLeast => first = number,
-            Operator::Below => last = number.saturating_sub(1),
-            Operator::AtMost => last = number,
+            Operator::Above => first = first.max(number + 1),
+            Operator::AtLeast => first = first.max(number),
+            Operator::Below => last = last.min(number.saturating_sub(1)),
+            Operator::AtMost => last = last.min(number),
             Operator::IsNull | Operator::Contains => {}
         }
     }

@@ -57,9 +57,11 @@ impl KeyRange {
                     }
                 }
                 Operator::Above | Operator::AtLeast => {
-                    from = bound(&prefix, field, operator, *value)
+                    from = from.max(bound(&prefix, field, operator, *value))
                 }
-                Operator::Below | Operator::AtMost => to = bound(&prefix, field, operator, *value),
+                Operator::Below | Operator::AtMost => {
+                    to = to.into_iter().chain(bound(&prefix, field, operator, *value)).min()
+                }
             }
         }
         if plan.is_lookup {

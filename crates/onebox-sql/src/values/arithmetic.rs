@@ -77,6 +77,10 @@ fn common_currency<'c>(own: &'c str, other: &'c str) -> Outcome<&'c str> {
     }
 }
 
+pub(crate) fn has_same_currency(call: &Call<'_>) -> Outcome<Held> {
+    Ok((split_money(call.text(0)?).1 == split_money(call.text(1)?).1).into())
+}
+
 pub(crate) fn with_currency(number: &BigDecimal, currency: Option<&str>) -> Outcome<Held> {
     let digits = decimal::write(number)?;
     Ok(Held::Text(if let Some(it) = currency { format!("{digits} {it}") } else { digits }))

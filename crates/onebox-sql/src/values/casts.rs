@@ -145,7 +145,11 @@ pub(crate) fn read(text: &str, to: &Type) -> Option<Held> {
             let number = values.get_value_by_name(text).map(|it| it.number());
             return Held::integer(Some(number.or_else(|| text.parse().ok())?.into())).ok();
         }
-        Type::Time | Type::DateTime => times::write(times::read(trimmed)?)?,
+        Type::Time => times::write(times::read(trimmed)?)?,
+        Type::DateTime => {
+            let time = times::write(times::read(trimmed)?)?.replace('T', " ");
+            time.trim_end_matches(['Z', '0']).trim_end_matches('.').to_owned()
+        }
         // A `Date` can lack its year or its day.
         Type::Date
             if let Some(parts @ ([0, 0..=12, 0..=31] | [0..=9999, 0..=12, 0])) =

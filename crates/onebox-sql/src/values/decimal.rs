@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 
 use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive};
 use onebox_service::Outcome;
+use onebox_service::decimal::AmountError;
 
 use crate::errors::out_of_range;
 use crate::limits::SQL_DECIMAL_DIGITS_MAX;
@@ -12,13 +13,15 @@ use crate::limits::SQL_DECIMAL_DIGITS_MAX;
 const NANO_PLACES: i64 = 9;
 const NANOS_PER_UNIT: i128 = 1_000_000_000;
 
-/// Reads the text of a `google.type.Decimal`.
+/// Reads the text of a `google.type.Decimal`, or of a result with more digits.
 pub(crate) fn read(text: &str) -> Option<BigDecimal> {
-    let is_numeric = |it: u8| it.is_ascii_digit() || b"+-.eE".contains(&it);
-    (text.len() <= 2 * SQL_DECIMAL_DIGITS_MAX && text.bytes().all(is_numeric)).then_some(())?;
-    // The library also reads a sign after the point.
-    (!text.contains(".-") && !text.contains(".+")).then_some(())?;
-    text.parse().ok().filter(is_within_limit)
+    match onebox_service::decimal::parse(text) {
+        Ok(number) => Some(number).filter(|_| !text.is_empty()),
+        Err(AmountError::TooManyDigits) if text.len() <= 2 * SQL_DECIMAL_DIGITS_MAX => {
+            text.parse().ok().filter(is_within_limit)
+        }
+        Err(_) => None,
+    }
 }
 
 fn is_within_limit(number: &BigDecimal) -> bool {

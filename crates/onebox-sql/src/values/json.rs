@@ -49,6 +49,9 @@ pub(crate) fn read(json: &Json, to: &Type) -> Option<Held> {
     let text = |name: &str| json.get(name).map_or(Some(""), Json::as_str);
     match (json, to) {
         (Json::Null, _) => Some(Held::NULL),
+        (Json::Object(_), Type::Decimal | Type::Real) if json["value"].is_number() => {
+            read(&json["value"], to)
+        }
         (Json::Object(_), Type::Decimal | Type::Real) => {
             casts::read(Some(text("value")?).filter(|it| !it.is_empty()).unwrap_or("0"), to)
         }

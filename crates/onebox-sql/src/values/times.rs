@@ -43,6 +43,11 @@ pub(crate) fn read(text: &str) -> Option<Timestamp> {
     Timestamp::read(text).ok().or_else(in_utc).or_else(with_seconds)
 }
 
+pub(crate) fn is_without_zone(text: &str) -> bool {
+    read(text).is_some()
+        && text.bytes().skip(DATE_BYTES + 1).all(|it| it.is_ascii_digit() || b":.".contains(&it))
+}
+
 pub(crate) fn write(time: Timestamp) -> Option<String> {
     let Timestamp { seconds, nanos } = time;
     time.is_valid().then(|| sortable(prost_types::Timestamp { seconds, nanos }))

@@ -7,11 +7,11 @@ use crate::{check, pick, random_things, seeds};
 const OPERATORS: &str = "=|=|=|<|<=|>|>=|is|!=";
 /// The columns of a type, its literals, and the forms of a column that is compared with them.
 const TYPES: [[&str; 3]; 5] = [
-    ["name", "'5'|'05'|' 5'|'a'|'A'|'a '|'!'|''|null", "#|#|#|+#"],
-    ["name", "'5'|'a'|'A'|'AB'|''|null", "# collate nocase"],
-    ["id|shelf|low|sold|rank", "5|5.0|9|1|0|-1|0.5|1e0|null", "#|#|#|+#|cast(# as real)"],
-    ["colour", "'RED'|'GREEN'|'BLUE'|null", "#"],
-    ["code", "x''|x'00'|x'00ff'|null", "#"],
+    ["name", "'5'|'05'|' 5'|'a'|'A'|'a '|'!'|''|+null", "#|#|#|+#"],
+    ["name", "'5'|'a'|'A'|'AB'|''|+null", "# collate nocase"],
+    ["id|shelf|low|sold|rank", "5|5.0|9|1|0|-1|0.5|1e0|+null", "#|#|#|+#|cast(# as real)"],
+    ["colour", "'RED'|'GREEN'|'BLUE'|+null", "#"],
+    ["code", "x''|x'00'|x'00ff'|+null", "#"],
 ];
 
 /// Replaces the placeholders, for one type: a column, a value, a column of the table `b`, and an

@@ -65,7 +65,7 @@ fn random_condition(random: &mut Rng) -> String {
         ("low", "-1|0"),
     ];
     let (column, values) = random.choice(columns).unwrap();
-    let values = if random.u8(..8) == 0 { "null" } else { values };
+    let values = if random.u8(..8) == 0 { "+null" } else { values };
     let (a, b) = (pick(random, values), pick(random, values));
     // The beginning of a time is only a bound.
     let is_bound = column.ends_with(" at") && [a, b].iter().any(|it| !it.ends_with("Z'"));

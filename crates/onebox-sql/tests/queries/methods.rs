@@ -23,11 +23,14 @@ const PAGE_RESPONSE: &str = "repeated uint32 ids = 1; string next_page_token = 2
 struct Method {
     pool: DescriptorPool,
     queries: DeclaredQueries,
+    /// Advances by an hour with each request.
+    now: Cell<u64>,
 }
 
 struct Request<'r> {
     things: &'r Things,
     caller: Caller,
+    now: Time,
     /// The rows that it has read, and the steps that it has paid.
     cost: Cell<usize>,
 }
@@ -52,7 +55,9 @@ impl Method {
         std::fs::write(format!("{folder}/{file}"), source).unwrap();
         let pool = crate::sales::compile_in(&folder, &file);
         std::fs::remove_file(format!("{folder}/{file}")).unwrap();
-        Method { queries: DeclaredQueries::new(&TABLES, &pool.encode_to_vec(), "test.Shop"), pool }
+        let queries = DeclaredQueries::new(&TABLES, &pool.encode_to_vec(), "test.Shop");
+        // 2026-03-29T00:30:00Z, half an hour before the summer time of Berlin.
+        Method { queries, pool, now: Cell::new(1_774_744_200_000_000) }
     }
 
     /// Also returns the cost.
@@ -60,7 +65,8 @@ impl Method {
         let message = |name| self.pool.get_message_by_name(name).unwrap();
         let request = DynamicMessage::deserialize(message("test.Request"), request).unwrap();
         let caller = Caller { name: "007".into(), ..Caller::default() };
-        let access = Request { things, caller, cost: Cell::new(0) };
+        let now = Time(self.now.replace(self.now.get() + 3_600_000_000));
+        let access = Request { things, caller, now, cost: Cell::new(0) };
         let response = self.queries.run("Ask", &access, &request.encode_to_vec())?;
         let response = DynamicMessage::decode(message("test.Response"), &response[..]).unwrap();
         Ok((serde_json::to_value(response).unwrap(), access.cost.get()))
@@ -86,8 +92,7 @@ impl Read for Request<'_> {
     }
 
     fn now(&self) -> Time {
-        // 2026-03-29T00:30:00Z, half an hour before the summer time of Berlin.
-        Time(1_774_744_200_000_000)
+        self.now
     }
 
     fn version(&self) -> u32 {
@@ -187,6 +192,8 @@ fn each_type_fills_its_field() {
             json!({ "n": 8.33, "day": "2026-07-01" }),
         ),
         ("int32", "strftime('%m', at)", json!(7)),
+        ("google.type.Decimal", "json_object('value', id)", decimal("7")),
+        ("google.protobuf.Struct", r#"'{"o":{"n":1.5}}' ->> 'o'"#, json!({ "n": 1.5 })),
         ("bool", "id not between :caller and :caller", json!(true)),
     ] {
         let method = Method::new(
@@ -300,6 +307,8 @@ fn a_late_page_costs_what_the_first_does() {
         Things::new((0..2_000).map(|id| json!({ "id": id, "shelf": id % 2, "at": at(id) })));
     for rest in [
         "order by id desc",
+        "where id >= 0 order by id",
+        "where id < 5000 order by id desc",
         "order by shelf, id",
         "where colour = 'RED' order by at desc, shelf desc, id desc",
     ] {
@@ -366,4 +375,25 @@ fn stored_pages_of_distinct_rows_in_another_order_have_each_row_once() {
     assert!(method.queries.check("Ask").unwrap_err().message.contains("DISTINCT sorts only"));
     let things = Things::new((0..9).map(|id| json!({ "id": id, "shelf": id % 3 })));
     assert_eq!(method.walk(&things, 2).0, json!([[0], [1], [2]]));
+}
+
+#[test]
+fn pages_in_an_order_that_depends_on_the_time_have_each_row_once() {
+    let things =
+        Things::new((0..5).map(|id| json!({ "id": id, "at": format!("2026-01-01T00:0{id}:00Z") })));
+    for select in [
+        "select id from things order by :now - at desc, id",
+        "select id from (select id, julianday('now') - julianday(at) age from things) order by age desc",
+    ] {
+        let ids = Method::new(PAGE_REQUEST, PAGE_RESPONSE, select).walk(&things, 2).0;
+        assert_eq!(ids, json!([[0], [1], [2], [3], [4]]), "{select}");
+    }
+}
+
+#[test]
+fn a_stored_bundle_compares_a_time_with_a_text_as_a_time() {
+    let method =
+        Method::new("string text = 1;", "bool it = 1;", "select at = :text as it from things");
+    let found = method.run(&one_thing(), &json!({ "text": "2026-07-02T00:30:00+02:00" }));
+    assert_eq!(found.unwrap().0["it"], true);
 }

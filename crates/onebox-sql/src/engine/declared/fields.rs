@@ -61,7 +61,7 @@ pub(super) fn misfit(from: &Type, to: &Type, depth: usize) -> Option<String> {
         _ => false,
     };
     (!fits).then(|| {
-        format!("its type is {from}, and that of the field is {to}; change the field, or CAST it")
+        format!("its type is {from}, and that of the field is {to}; change the field, or convert it, as with cast(round(x) as integer)")
     })
 }
 
@@ -78,6 +78,12 @@ pub(super) fn convert(
     if let Type::Json(shape) = to {
         let mut json = match (from, value.text()) {
             (Type::Json(_) | Type::Literal(_), Some(text)) if let Ok(json) = text.parse() => json,
+            (Type::Any | Type::Mixed, Some(text))
+                if text.starts_with(['{', '['])
+                    && let Ok(json) = text.parse() =>
+            {
+                json
+            }
             (_, Some(text)) if *shape != Shape::Unknown => text.parse().ok()?,
             _ if *from == Type::Date => json::scalar(value, from)?,
             _ => json::write(value, from)?,

@@ -72,11 +72,11 @@ impl PageRequest {
         keys: &'p [SortKey],
         access: &dyn RequestAccess,
     ) -> Outcome<Page<'p>> {
-        // A push that changes the types or the directions of the keys invalidates the tokens.
+        // A push that changes the order invalidates the tokens.
         let order = keys.iter().map(|it| {
             let kind = it.kind.to_string();
             let kind = kind.split(' ').next().unwrap_or_default();
-            format!(" {kind} {} {}", it.is_descending, it.has_nulls_first)
+            format!(" {} {kind} {} {}", it.text, it.is_descending, it.has_nulls_first)
         });
         let tokens = PageTokens::new(self.list.clone() + &String::from_iter(order));
         let (start, repeated) = match PageTokens::new(&self.list).decode(&self.token) {
