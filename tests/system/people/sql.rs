@@ -88,9 +88,9 @@ fn the_verb_prints_tables_json_and_csv_and_has_a_prompt() {
          3   @x       -1.5
         (3 rows)
         [
-          {"id": 1, "sku": "=1+1", "id:2": -0.5},
+          {"id": 1, "sku": "=1+1", "id:2": "-0.5"},
           {"id": 2, "sku": "a,\"b\"\nc", "id:2": null},
-          {"id": 3, "sku": " @x", "id:2": -1.5}
+          {"id": 3, "sku": " @x", "id:2": "-1.5"}
         ]
         "id","sku","id"
         1,"'=1+1",-0.5

@@ -71,7 +71,7 @@ const SECTIONS: [(&str, &[(&str, &str)]); 11] = [
             ("sql", "SQL_QUERIES_MAX SQL_TIME_DEFAULT SQL_TIME_MAX SQL_MEMORY_BYTES_MAX"),
             ("sql", "SQL_RESULT_BYTES_MAX SQL_VALUE_BYTES_MAX SQL_TEXT_BYTES_MAX"),
             ("sql", "SQL_PATTERN_BYTES_MAX"),
-            ("sql", "SQL_NESTING_MAX"),
+            ("sql", "SQL_NESTING_MAX SQL_CHAIN_MAX SQL_DECIMAL_DIGITS_MAX"),
             ("sql", "SQL_REWRITE_BYTES_MAX SQL_METHOD_MEMORY_BYTES_MAX SQL_OPTIONAL_FILTERS_MAX"),
         ],
     ),
