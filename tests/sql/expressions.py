@@ -199,8 +199,6 @@ def negation(s: Scope, type: Type) -> Expression:
 @form(DECIMAL, FLOAT)
 def rounding(s: Scope, type: Type) -> Expression:
     a = s.value(type)
-    if s.chance(0.3):
-        return typed(type, t"{s.pick('ceil', 'floor')}({a})")
     if type == FLOAT:
         return typed(type, t"round({a})", t"round_away({a})")
     return typed(type, t"round({a}{s.pick('', ', 0', ', 1', ', 2', ', 20')})")
@@ -256,6 +254,14 @@ def money_product(s: Scope, type: Type) -> Expression:
     return typed(type, spelling, t"with_amount({a}, ({a}).amount * {factor})")
 
 
+@form(BOOL)
+def money_comparison(s: Scope, _: Type) -> Expression:
+    a, b = mixed(s, s.pick(MONEY, EUROS))
+    operator = s.pick("<", "<=", ">", ">=")
+    postgres = t"(({a}).currency = ({b}).currency and {a} {operator} {b})"
+    return typed(BOOL, t"({a} {operator} {b})", postgres)
+
+
 @form(DECIMAL)
 def amount(s: Scope, _: Type) -> Expression:
     a = s.value(s.pick(MONEY, EUROS))
@@ -290,17 +296,19 @@ def like(s: Scope, _: Type) -> Expression:
         return typed(
             BOOL,
             t"({a} {operator}like {escaped} escape '!')",
-            t"({a} {operator}ilike {escaped} escape '!')",
+            t"(folded({a}) {operator}like {escaped} escape '!')",
         )
     b = s.value(TEXT) if s.chance(0.2) else s.literal(TEXT, pattern)
-    return typed(BOOL, t"({a} {operator}like {b})", t"({a} {operator}ilike {b} escape '')")
+    return typed(
+        BOOL, t"({a} {operator}like {b})", t"(folded({a}) {operator}like folded({b}) escape '')"
+    )
 
 
 @form(BOOL)
 def nocase(s: Scope, _: Type) -> Expression:
     a, b, operator = s.value(TEXT), s.operand(TEXT), operators(s, TEXT)
     return typed(
-        BOOL, t"({a} {operator} {b} collate nocase)", t"(lower({a}) {operator} lower({b}))"
+        BOOL, t"({a} {operator} {b} collate nocase)", t"(folded({a}) {operator} folded({b}))"
     )
 
 
@@ -374,12 +382,23 @@ def position(s: Scope, _: Type) -> Expression:
 # Times
 
 
+def stored(s: Scope, type: Type) -> Expression:
+    a = s.value(type)
+    if not a.type.is_stored:
+        raise Unavailable
+    return a
+
+
 def modified(s: Scope) -> tuple[Sql, Sql, Sql]:
     """The arguments of a function for times, and their result as a moment and as a local time."""
     source = s.value(DATE if s.chance(0.25) else TIME)
     zone = quoted(s.pick(*ZONES) if s.chance(0.6) else "UTC")
-    arguments = [source, *([] if zone == "'UTC'" else [sql(t"{zone}")])]
+    is_implied = zone == "'UTC'" and (source.type == DATE or source.type.is_stored)
+    arguments = [source, *([] if is_implied else [sql(t"{zone}")])]
     moment = sql(t"timezone({zone}, ({source})::timestamp)") if source.type == DATE else source
+    if s.chance(0.1):
+        clock = quoted(str(s.pick(*v.SAMPLES[TIME]).replace(tzinfo=None)))
+        arguments[0], moment = sql(t"{clock}"), sql(t"timezone({zone}, {clock}::timestamp)")
     for _ in range(s.pick(0, 0, 1, 1, 2)):
         if s.chance(0.5):
             unit = s.pick("day", "month", "year")
@@ -426,19 +445,26 @@ def unixepoch(s: Scope, _: Type) -> Expression:
 
 @form(TIME, DATE)
 def cast_of_time(s: Scope, type: Type) -> Expression:
-    a = s.value(DATE if type == TIME else TIME)
+    a = s.value(DATE) if type == TIME else stored(s, TIME)
     name = "timestamp" if type == TIME else "date"
     return typed(type, t"cast({a} as {name})", t"({a})::{type.postgres}")
 
 
+@form(DATE)
+def day_of_datetime(s: Scope, _: Type) -> Expression:
+    arguments, _moment, local = modified(s)
+    spelling = s.pick(t"date(datetime({arguments}))", t"cast(datetime({arguments}) as date)")
+    return typed(DATE, spelling, t"{local}::date")
+
+
 @form(BOOL)
 def time_beside_day(s: Scope, _: Type) -> Expression:
-    day: Sql = s.value(DATE)
-    if s.chance(0.4):
-        day = s.pick(
-            Sql("'2026-03'", "'2026-03-01'::date"), Sql("'2026-03-29'", "'2026-03-29'::date")
-        )
-    return typed(BOOL, t"({s.value(TIME)} {s.pick('<', '>=')} {day})")
+    day: Sql = s.pick(Sql("'2026-03'", "'2026-03-01'::date"), s.literal(DATE), stored(s, DATE))
+    operator = s.pick("<", ">=")
+    if s.chance(0.5):
+        return typed(BOOL, t"({stored(s, TIME)} {operator} {day})")
+    arguments, _moment, local = modified(s)
+    return typed(BOOL, t"(datetime({arguments}) {operator} {day})", t"({local} {operator} {day})")
 
 
 @form(TIME, weight=2)
@@ -455,10 +481,16 @@ def time_difference(s: Scope, _: Type) -> Expression:
 
 @form(DURATION, weight=2)
 def duration_arithmetic(s: Scope, _: Type) -> Expression:
-    if s.chance(0.3):
-        return typed(DURATION, t"({s.value(DURATION)} * {s.pick(2, -3)})")
     a, b = mixed(s, DURATION)
     return typed(DURATION, t"({a} {s.pick('+', '-')} {b})")
+
+
+@form(DECIMAL)
+def duration_product(s: Scope, _: Type) -> Expression:
+    a = s.value(DURATION)
+    if s.chance(0.5):
+        return typed(DECIMAL, t"({a} / 60)", t"quotient({a}, 60)")
+    return typed(DECIMAL, t"({a} * {s.pick(2, -3)})")
 
 
 @form(BOOL)
@@ -524,7 +556,7 @@ def sort_term(s: Scope, a: Expression) -> Sql:
     term: Sql = a
     if a.type == TEXT and s.chance(0.5):
         s.used.add("collated_order")
-        nocase = sql(t"{a} collate nocase", t"lower({a})")
+        nocase = sql(t"{a} collate nocase", t"folded({a})")
         term = s.pick(nocase, *(sql(t"{a} collate {it}") for it in COLLATIONS))
     return sql(t"{term}{direction(s)}")
 

@@ -41,7 +41,6 @@ MISTAKES = {
         [TIME],
         [
             "date({}, 'localtime')",
-            "date({}, 'utc')",
             "date({}, 'Europe/Berln')",
             "date({}, '1 dya')",
         ],
@@ -49,6 +48,11 @@ MISTAKES = {
     "money beside number": ([MONEY], ["{} + 1", "{} = 9.50", "{} * 1e0"]),
     "product of money": ([EUROS, EUROS], ["{} * {}"]),
     "float beside time": ([FLOAT, DATE], ["{} = {}", "case when true then {} else {} end"]),
+    "comparison with null": ([INTEGER], ["{} = null", "{} <> null", "{} < null"]),
+    "date beside text": ([DATE, TEXT], ["{} = lower({})", "datetime({}) < lower({})"]),
+    "local day beside time": ([TIME, TIME], ["{} >= date({}, 'Europe/Berlin')"]),
+    "start before the zone": ([TIME], ["date({}, 'start of month', 'Europe/Berlin')"]),
+    "unknown format": ([TIME], ["strftime('%Y %Q', {})"]),
     "unknown collation": ([TEXT], ["{} < 'a' collate no_such_collation"]),
 }
 

@@ -33,6 +33,10 @@ create function quotient(a numeric, b numeric) returns numeric immutable
 create function round_away(x float8) returns float8 strict immutable
   return trunc(x) + case when abs(x - trunc(x)) >= 0.5 then sign(x) else 0 end;
 
+-- LIKE and NOCASE map each letter to one letter, whatever its neighbours are: İ is i, and ς is σ.
+create function folded(a text) returns text strict immutable
+  return lower(upper(a collate pg_c_utf8));
+
 create function seconds(n numeric) returns interval strict stable
   return (n || ' seconds')::interval;
 

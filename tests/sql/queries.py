@@ -440,7 +440,7 @@ def common_table(s: Scope) -> Query:
 def recursion(s: Scope) -> Query:
     table, name = some_table(s), s.alias()
     start = s.over(*table.columns).value(s.pick(DECIMAL, FLOAT, TEXT, v.TIME, v.DATE))
-    source = named(sql(t"{name}"), name, [v.integer(0, 2), start.type])
+    source = named(sql(t"{name}"), name, [v.integer(0, 2), common(start.type)])
     step = replace(s.over(*source.columns), depth=1, allows_subqueries=False).value(start.type)
     first = select([typed(INTEGER, t"0", t"0::numeric"), start], filtered(s, table))
     following = sql(t"select c0 + 1, {step} from {name} where c0 < 2")

@@ -10,10 +10,7 @@ import values as v
 from values import Type
 
 # The types that a key or an index can have, besides the integers.
-KEY_TYPES = {v.BOOL, v.TEXT, v.BYTES, v.ENUM, v.TIME}
-DECIMALS_IN_KEYS = False
-if DECIMALS_IN_KEYS:
-    KEY_TYPES |= {v.DECIMAL, v.MONEY, v.EUROS}
+KEY_TYPES = {v.BOOL, v.TEXT, v.BYTES, v.ENUM, v.TIME, v.DECIMAL, v.MONEY, v.EUROS}
 
 ROWS_MAX = 14
 
@@ -145,6 +142,7 @@ class Schema:
         name = f"{type.kind if '.' in proto or type == v.ENUM else proto}_{suffix}"
         if type == v.INTEGER:
             type = v.integer(*samples)
+        type = replace(type, is_stored=True)
         if not is_key and not is_item and random.random() < 0.5:
             samples = samples + [None] * (1 + len(samples) // 4)
             proto = proto if "." in proto else f"optional {proto}"

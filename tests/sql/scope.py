@@ -26,7 +26,7 @@ def typed(type: Type, text: Template, postgres: Template | None = None) -> Expre
 def common(type: Type, *parts: Expression) -> Type:
     """The type of an expression that returns one of the parts."""
     if type != v.INTEGER:
-        return type
+        return replace(type, is_stored=False)
     return v.integer(*(it.type.low for it in parts), *(it.type.high for it in parts))
 
 
@@ -94,7 +94,7 @@ class Scope:
         if self.depth > 0 and self.chance(0.8):
             draw = self.pick(*FORMS[type])
             try:
-                drawn = draw(replace(self, depth=self.depth - 1), type)
+                drawn = draw(replace(self, depth=self.depth - 1), replace(type, is_stored=False))
             except Unavailable:
                 pass
             else:

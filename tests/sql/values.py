@@ -14,7 +14,11 @@ from texts import Sql, quoted
 
 @dataclass(frozen=True, slots=True)
 class Type:
-    """The bounds of an integer let the generator avoid overflows. They do not make another type."""
+    """The last fields do not make another type.
+
+    The bounds of an integer let the generator avoid overflows. A value that `is_stored` is no
+    result of `date` or `datetime`, so it belongs to no zone.
+    """
 
     kind: str
     postgres: str
@@ -22,6 +26,7 @@ class Type:
     members: tuple[tuple[str, Type], ...] = ()
     low: int = field(default=0, compare=False)
     high: int = field(default=0, compare=False)
+    is_stored: bool = field(default=False, compare=False)
 
     @property
     def is_json(self) -> bool:
@@ -201,7 +206,9 @@ def quoted_literal(random: Random, type: Type, value: Any) -> Sql | None:
         case "time":
             zone = timezone(timedelta(minutes=random.choice([60, -300, 330])))
             plain = value.replace(tzinfo=None)
-            spellings = [value.astimezone(zone).isoformat(), f"{plain.isoformat()}Z", str(plain)]
+            spellings = [value.astimezone(zone).isoformat(), f"{plain.isoformat()}Z"]
+            # Beside a result of `datetime`, a literal without a zone is a time of its clock.
+            spellings += [str(plain)] if type.is_stored else []
             text = random.choice(spellings)
         case _:
             text = _as_text(type, value)
