@@ -166,6 +166,7 @@ fn offer(sizes: Vec<Size>) -> Request {
 fn a_script_has_amounts_in_keys_and_calculates() {
     let (_turn, project) = (turn(), Project::of(FOLDER, "amounts"));
     project.run("check").unwrap();
+    project.run("explore currencies").unwrap();
     let server = project.serve(&[], &[]);
     let mut connection = server.connect();
     connection.succeed(&offer(sizes()));

@@ -25,6 +25,8 @@ const APPLICATION_ID_OFFSET: usize = 68;
 pub(crate) struct SqlTable {
     info: &'static TableInfo,
     columns: Vec<(String, &'static str)>,
+    /// The name of each field with money, and that of the column with its currency.
+    currencies: Vec<(String, String)>,
     rows: Vec<Vec<Value>>,
 }
 
@@ -61,7 +63,9 @@ fn table(
         cell => value(cell),
     };
     let rows = decoded.into_iter().map(|row| row.into_iter().zip(&large).map(cell).collect());
-    Ok(SqlTable { info, columns: columns.collect(), rows: rows.collect() })
+    let currencies = table.columns.iter().filter(|it| it.part == FieldPart::Currency);
+    let currencies = currencies.map(|it| (it.field.name().to_owned(), it.name.clone())).collect();
+    Ok(SqlTable { info, columns: columns.collect(), currencies, rows: rows.collect() })
 }
 
 pub(crate) fn value(cell: Cell) -> Value {
@@ -137,7 +141,13 @@ impl SqlTable {
             .map(|(column, kind)| format!("{} {kind}", quoted(column)))
             .collect();
         let list = |fields: &[onebox_service::FieldInfo]| {
-            fields.iter().map(|field| quoted(field.name)).collect::<Vec<_>>().join(", ")
+            let mut names = Vec::new();
+            for field in fields {
+                let currency = self.currencies.iter().find(|(name, _)| name == field.name);
+                names.extend(currency.map(|(_, column)| quoted(column)));
+                names.push(quoted(field.name));
+            }
+            names.join(", ")
         };
         let mut out = format!(
             "CREATE TABLE {name} ({}, PRIMARY KEY ({}));\n",

@@ -1,10 +1,15 @@
-import { apply, decimal, feature, money, query } from "#onebox";
+import { apply, decimal, feature, money, query, specs } from "#onebox";
 import { Offer, Offered, Report, type Size } from "#schema";
 
 feature(Offer, (tx, { sizes, carelessRate }) => {
   if (carelessRate) sizes[0].rates.push({ value: carelessRate });
   tx.record(Offered, { sizes });
   return {};
+});
+
+specs(Offer, (spec) => {
+  const sizes = ["EUR", "USD"].map((it, at) => ({ liters: decimal.of(at), price: money.of(it, 5) }));
+  return [spec("two currencies differ").when({ sizes }).returns({}).records(Offered, { sizes })];
 });
 
 apply(Offered, (rows, { sizes }) => {
