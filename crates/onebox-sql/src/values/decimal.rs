@@ -16,7 +16,7 @@ const NANOS_PER_UNIT: i128 = 1_000_000_000;
 /// Reads the text of a `google.type.Decimal`, or of a result with more digits.
 pub(crate) fn read(text: &str) -> Option<BigDecimal> {
     match onebox_service::decimal::parse(text) {
-        Ok(number) => Some(number).filter(|_| !text.is_empty()),
+        Ok(number) => (!text.is_empty()).then_some(number),
         Err(AmountError::TooManyDigits) if text.len() <= 2 * SQL_DECIMAL_DIGITS_MAX => {
             text.parse().ok().filter(is_within_limit)
         }
