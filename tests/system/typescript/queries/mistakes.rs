@@ -90,7 +90,11 @@ fn a_text_from_a_personal_value_needs_a_personal_field() {
         (place, "json_group_array(json_object('title', name))", "`title` of Place"),
         (place, "json_array(profile)", "`title` of Place"),
         (plain, "(select min(key) from json_each(name))", "`shown` of Shown"),
-        ("message Note { string note = 1; } map<string, Note> shown = 1", "json_object('k', json_object('note', name))", "`note` of Note"),
+        (
+            "message Note { string note = 1; } map<string, Note> shown = 1",
+            "json_object('k', json_object('note', name))",
+            "`note` of Note",
+        ),
         (plain, "date(name)", "`shown` of Shown"),
         ("int64 shown = 1", "cast(name as integer)", "`shown` of Shown"),
         ("int64 shown = 1", "unixepoch(name) / 86400", "`shown` of Shown"),
