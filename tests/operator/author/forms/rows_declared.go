@@ -75,7 +75,10 @@ func readDeclared(a *author) {
 	if x.isDescending() {
 		slices.Reverse(rows)
 	}
+	isOmitted := func(f *field) bool { return sample.value(f) == nil }
 	switch method := t.reader("Read", x); {
+	case slices.ContainsFunc(fields, isOmitted):
+		a.call(Exchange{Method: method, Request: request, refusal: "INVALID_ARGUMENT"})
 	case !x.IsUnique:
 		a.readPages(method, request, rows)
 	case len(rows) == 0:
