@@ -72,11 +72,14 @@ last = (await charge$N.undoWith(Refund, ({ id }) => ({ card: id }))).id;`,
 	},
 }, {
 	name: "all", needs: (*source).needProvider,
-	code: `const calls$N = ["a", "b", "a"].map((card) => flow.call(CreateCharge, { card }));
+	code: `const calls$N = ["a", "b", "a"].map((card) =>
+  flow.call(CreateCharge, { card }).undoWith(Refund, ({ id }) => ({ card: id })));
 last = (await Promise.all(calls$N)).map(({ id }) => id).join();`,
-	perform: func(a *author, _ *run) string {
-		a.effects["a"] += 2
-		a.effects["b"]++
+	perform: func(a *author, r *run) string {
+		for _, card := range []string{"a", "b", "a"} {
+			a.effects[card]++
+			r.compensations = append(r.compensations, func() { a.effects[card+model.Undone]++ })
+		}
 		return "a,b,a"
 	},
 }, {
