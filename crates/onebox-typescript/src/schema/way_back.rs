@@ -42,7 +42,10 @@ pub(super) fn fit_of_event(schemas: [&LoadedSchema; 2], shapes: [&Shape; 2]) -> 
         !is_personal && !is_new_id && !matches!(field.label, Label::Oneof(_))
     };
     let changes = difference(schemas, shapes).changes;
-    fit(changes.iter().filter(|it| it.effect.extends()), is_ignored)
+    // An added field can have the value of a removed one, which a replay would then lack.
+    let counts =
+        |it: &&Change<'_>| it.effect.extends() || matches!(it.effect, Effect::Removed { .. });
+    fit(changes.iter().filter(counts), is_ignored)
 }
 
 /// A write also deletes the value of a removed field, which the previous version needs. The fill of a

@@ -80,6 +80,19 @@ fn a_rollback_keeps_the_later_writes_and_leaves_no_value_behind() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
+fn an_event_with_a_replaced_field_ends_the_way_back() {
+    let (_turn, project) = (turn(), notes("replaced-event-field"));
+    let server = project.serve(&[], &[]);
+    project.edit(PROTO, "string title = 2;", "reserved 2; string heading = 3;");
+    project.edit(CODE, "next, title:", "next, heading:");
+    project.edit(CODE, "(rows, { id, title })", "(rows, { id, heading: title })");
+    project.run_at(&server, "push --unchecked --accept-loss").unwrap();
+    server.connect().succeed(&write(1, 0, "first"));
+    check_error(project.run_at(&server, "rollback"), "stored data depends on it");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_push_names_the_write_that_ends_its_rollback_although_it_changes_no_row() {
     let (_turn, project) = (turn(), notes("ended-rollback"));
     project.edit(
