@@ -10,6 +10,8 @@ use crate::machine::{Machine, eventually};
 /// The fields that change without a request. Each start extends the log, which moves `next` and the
 /// positions in `sources`. A delivery has an `error` while the other service is starting.
 const CHANGING: [&str; 3] = ["next", "sources", "error"];
+/// The only method in SQL that has pages.
+const SQL_LIST: &str = "/v1/tags/";
 /// The base64 of one padded block and its tag.
 const ENCRYPTED_TOKEN_CHARS_MIN: usize = 64;
 
@@ -65,7 +67,13 @@ pub(crate) fn compare_answers_below(
         });
         let context = format!("{request} of the tenant {tenant} differs from the release");
         assert_eq!(recorded["status"], response.status, "{context}: {}", response.body);
-        if let Err(difference) = compare(&recorded["response"], &response.json(), origin) {
+        let mut found = response.json();
+        // The token of a list in SQL has another form. The next request sends the recorded one.
+        if path.starts_with(SQL_LIST) && found["nextPageToken"] != "" {
+            assert_ne!(recorded["response"]["nextPageToken"], "", "{context}: it has more pages");
+            found["nextPageToken"] = recorded["response"]["nextPageToken"].clone();
+        }
+        if let Err(difference) = compare(&recorded["response"], &found, origin) {
             panic!("{context} at {difference}");
         }
         let is_repeated = response.header("onebox-repeated").is_some();
@@ -76,7 +84,8 @@ pub(crate) fn compare_answers_below(
 /// Returns the path of a read. With format 7, a query refuses the clear page token of a release, and
 /// the token of the same first page replaces it. The fixtures of payments have pages of two rows.
 fn with_current_token(client: &Client, path: &str) -> String {
-    let Some((list, recorded)) = path.split_once("pageToken=") else { return path.to_owned() };
+    let parts = path.split_once("pageToken=").filter(|_| !path.starts_with(SQL_LIST));
+    let Some((list, recorded)) = parts else { return path.to_owned() };
     let size = if list.contains("pageSize=") { "" } else { "pageSize=2" };
     let first = eventually(|| client.try_get(&format!("{list}{size}")));
     let token = first["nextPageToken"].as_str().expect("the list has a second page");
