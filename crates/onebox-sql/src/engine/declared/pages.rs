@@ -3,6 +3,7 @@
 //!
 //! Invariant: a write between two pages shifts no row with other keys than the last one.
 
+use onebox_service::format::{self, Format};
 use onebox_service::table::{PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX};
 use onebox_service::untyped::RequestAccess;
 use onebox_service::{Outcome, PageTokens};
@@ -30,6 +31,8 @@ pub(super) struct PageRequest {
 pub(super) struct Page<'p> {
     keys: &'p [SortKey],
     tokens: PageTokens,
+    /// The tokens before format 7 count the earlier rows. Timers and runs can have stored one.
+    counting: PageTokens,
     /// The keys in the token. Empty for the first page.
     pub(super) start: Vec<Held>,
     /// The rows at the start that earlier pages had.
@@ -37,6 +40,8 @@ pub(super) struct Page<'p> {
     /// The keys of the last row so far, and the number of the rows with them.
     last: Vec<Held>,
     ties: u32,
+    /// The rows since the start.
+    passed: u64,
 }
 
 #[derive(Message)]
@@ -79,8 +84,8 @@ impl PageRequest {
             format!(" {} {kind} {} {}", it.text, it.is_descending, it.has_nulls_first)
         });
         let tokens = PageTokens::new(self.list.clone() + &String::from_iter(order));
-        let (start, repeated) = match PageTokens::new(&self.list).decode(&self.token) {
-            // Timers and runs can have stored a token of release 0.4.0, which counts the earlier rows.
+        let counting = PageTokens::new(&self.list);
+        let (start, repeated) = match counting.decode(&self.token) {
             Ok(offset) => {
                 (Vec::new(), offset.first().map_or(0, |it| u32::try_from(*it).unwrap_or(u32::MAX)))
             }
@@ -92,7 +97,7 @@ impl PageRequest {
                 (start.filter(|it| it.len() == keys.len()).ok_or(foreign)?, position.ties)
             }
         };
-        Ok(Page { keys, tokens, start, repeated, last: Vec::new(), ties: 0 })
+        Ok(Page { keys, tokens, counting, start, repeated, last: Vec::new(), ties: 0, passed: 0 })
     }
 }
 
@@ -161,9 +166,14 @@ impl Page<'_> {
             self.ties = 0;
         }
         self.ties += 1;
+        self.passed += 1;
     }
 
     pub(super) fn next_token(&self, access: &dyn RequestAccess) -> String {
+        let active = access.lend_keyspace().and_then(|it| format::active(it).ok());
+        if self.start.is_empty() && active.is_some_and(|it| it < Format::V7) {
+            return self.counting.encode(&[self.passed]);
+        }
         let keys = self.last.iter().map(|it| encode(it.view())).collect();
         self.tokens.encrypt(access, &Position { keys, ties: self.ties }.encode_to_vec())
     }
