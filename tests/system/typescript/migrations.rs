@@ -54,7 +54,11 @@ impl Site {
 
     /// Opens a fixture of release 0.4.0, whose project must build after the upgrade step for callers.
     fn of_fixture(fixture: &str) -> Site {
-        let project = project_without_sources(fixture);
+        Site::of_fixture_in(fixture, fixture)
+    }
+
+    fn of_fixture_in(folder: &str, fixture: &str) -> Site {
+        let project = project_without_sources(folder);
         let file =
             concat!(env!("CARGO_MANIFEST_DIR"), "/typescript/migrations/release-0.4.0.tar.gz");
         let mut tar = Command::new("tar");
@@ -382,7 +386,7 @@ fn a_finished_migration_needs_no_edit_and_its_replaced_table_never_returns() {
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_decimal_in_a_key_needs_format_7() {
-    let (_turn, site) = (turn(), Site::of_fixture("finished-2027"));
+    let (_turn, site) = (turn(), Site::of_fixture_in("decimal-key", "finished-2027"));
     let table = r#"import "google/type/decimal.proto";
         message Rate {
           option (onebox.table) = { id: 90 name: "rates" key: ["rate"] };
