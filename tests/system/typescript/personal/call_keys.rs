@@ -85,10 +85,9 @@ fn a_restored_run_repeats_its_keys_after_the_erasure_of_another_person() {
 
     let server = site.restore("restored");
     act(&server, 1, "erase");
-    act(&server, 1, "signal");
     let list = || server.connect().succeed(&Request::get("/onebox/v1/admin/outside-calls"));
-    for key in &keys[1..] {
-        act(&server, 2, "signal");
+    for (id, key) in [1, 2, 2].into_iter().zip(&keys) {
+        act(&server, id, "signal");
         let is_parked = |call: &Value| call["isParked"] == true && call["key"] == *key;
         await_condition("the lost key is parked", || is_parked(&list()["calls"][0]));
         let number = list()["calls"][0]["number"].to_string().replace('"', "");

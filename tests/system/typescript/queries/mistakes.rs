@@ -86,7 +86,7 @@ fn a_text_from_a_personal_value_needs_a_personal_field() {
     let place = "message Place { string title = 1; Letter letter = 2; } repeated Place shown = 1";
     for (field, value, unmarked) in [
         (plain, "profile", "`shown` of Shown"),
-        (plain, "(select min(value) from json_tree(profile))", "`shown` of Shown"),
+        (plain, "(select value from json_tree(profile))", "`shown` of Shown"),
         (place, "json_group_array(json_object('title', name))", "`title` of Place"),
         (place, "json_array(profile)", "`title` of Place"),
         (plain, "(select min(key) from json_each(name))", "`shown` of Shown"),

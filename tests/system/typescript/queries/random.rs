@@ -17,7 +17,8 @@ const ROUNDS: usize = 8;
 const TEXTS: &str = "|a|ab|b|5|A";
 /// `has(X)` stands for the test of the list `tags`.
 const CONDITIONS: &str = "name = :s|name > :s|name in (:s, 'b')|has(:s)|has('a')|has(name)|not has('a')|\
-    shelf = :n|shelf >= :n|id = :n|rank = :n|rank < :n|rank is null|rank is :n|name = :n|id = :s|\
+    shelf = :n|shelf >= :n|id = :n|rank = :n|rank < :n|rank is null|rank is :n|\
+    name = cast(:n as text)|cast(id as text) = :s|\
     shelf = 0 and id > :n|rank = :n and name <= :s|(shelf, id) > (0, :n)|name like :s|\
     name in (select owner from owners where level = :n)|\
     exists (select 1 from owners where owner = name and level > rank)|\
