@@ -10,7 +10,7 @@ use crate::machine::{Machine, eventually};
 /// The fields that change without a request. Each start extends the log, which moves `next` and the
 /// positions in `sources`. A delivery has an `error` while the other service is starting.
 const CHANGING: [&str; 3] = ["next", "sources", "error"];
-/// The only method in SQL that has pages.
+/// The only method in SQL that has pages. Its tokens of the release stay valid.
 const SQL_LIST: &str = "/v1/tags/";
 /// The base64 of one padded block and its tag.
 const ENCRYPTED_TOKEN_CHARS_MIN: usize = 64;
@@ -67,13 +67,7 @@ pub(crate) fn compare_answers_below(
         });
         let context = format!("{request} of the tenant {tenant} differs from the release");
         assert_eq!(recorded["status"], response.status, "{context}: {}", response.body);
-        let mut found = response.json();
-        // The token of a list in SQL has another form. The next request sends the recorded one.
-        if path.starts_with(SQL_LIST) && found["nextPageToken"] != "" {
-            assert_ne!(recorded["response"]["nextPageToken"], "", "{context}: it has more pages");
-            found["nextPageToken"] = recorded["response"]["nextPageToken"].clone();
-        }
-        if let Err(difference) = compare(&recorded["response"], &found, origin) {
+        if let Err(difference) = compare(&recorded["response"], &response.json(), origin) {
             panic!("{context} at {difference}");
         }
         let is_repeated = response.header("onebox-repeated").is_some();
