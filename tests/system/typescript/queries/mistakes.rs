@@ -88,7 +88,8 @@ fn a_text_from_a_personal_value_needs_a_personal_field() {
         (plain, "profile", "`shown` of Shown"),
         (plain, "(select value from json_tree(profile))", "`shown` of Shown"),
         (place, "json_group_array(json_object('title', name))", "`title` of Place"),
-        (place, "json_array(profile)", "`title` of Place"),
+        (place, "json_array(profile)", "`shown` of Shown"),
+        (place, "json_array(json_object('title', profile ->> 'title'))", "`title` of Place"),
         (plain, "(select min(key) from json_each(name))", "`shown` of Shown"),
         (
             "message Note { string note = 1; } map<string, Note> shown = 1",

@@ -29,7 +29,7 @@ const SELECTS: [&str; 8] = [
     "select id from things where # order by shelf, id",
     "select id from things where # order by name desc, shelf desc, id desc limit 3",
     "select id from things where # order by rank, name, shelf, id limit 4 offset 1",
-    "select count(*) from things where #",
+    "select '' || count(*) from things where #",
     "select quote(sum(rank)) || quote(max(id)) from things where #",
     "select name || count(*) from things where # group by name order by name",
     "select id || ':' || level from things join owners on owner = name where # order by 1",
